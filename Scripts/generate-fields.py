@@ -89,13 +89,13 @@ class Proto:
                 group = self.words.pop(0)
                 self.expect("{")
             else:
-                is_list = word == "repeated"
-                kind = self.words.pop(0) if is_list else word
+                rule = {"repeated": "list", "optional": "optional"}.get(word)
+                kind = self.words.pop(0) if rule else word
                 field = self.words.pop(0)
                 self.expect("=")
                 number = int(self.words.pop(0))
                 self.expect(";")
-                fields.append((number, field, kind, "list" if is_list else group and "choice"))
+                fields.append((number, field, kind, rule or group and "choice"))
         fields.sort()
 
     def enum(self, scope):

@@ -189,6 +189,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the {{ $labels.use }} certificate of {{ $labels.instance }} has less than a day left."
 
+      - alert: MartletMemberLags
+        expr: martlet_peer_lag_seconds{job=~".*(martlet|etcd).*"} > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: member {{ $labels.To }} lacks the writes of the last {{ $value }} s."
+
       - alert: MartletDiskNearlyFull
         expr: martlet_disk_free_bytes{job=~".*(martlet|etcd).*"} < 1024 * 1024 * 1024
         for: 10m

@@ -114,6 +114,20 @@ tests:
           - exp_labels: {job: martlet, instance: a, severity: warning}
             exp_annotations: {summary: "martlet: 10 writes a second end without an outcome at a."}
 
+  - name: a member that falls behind
+    interval: 1m
+    input_series:
+      - series: martlet_peer_lag_seconds{job="martlet", instance="a", To="b"}
+        values: 0.05x30
+      - series: martlet_peer_lag_seconds{job="martlet", instance="a", To="c"}
+        values: 0+60x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: MartletMemberLags
+        exp_alerts:
+          - exp_labels: {job: martlet, instance: a, To: c, severity: warning}
+            exp_annotations: {summary: "martlet: member c lacks the writes of the last 600 s."}
+
   - name: a slow disk and a slow network
     interval: 1m
     input_series:

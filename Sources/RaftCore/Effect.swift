@@ -73,4 +73,8 @@ public enum Event: Equatable, Sendable {
     case transferLeadership(to: MemberID?)
     /// Whether somebody here waits for commits (a forwarded write, a watcher).
     case commitInterest(Bool)
+    /// When this member campaigns, compared with the other voters.
+    case campaignOrder(Raft.CampaignOrder)
+    /// The cluster was superseded. From now on the member takes no part in consensus.
+    case withdraw
 }

@@ -18,7 +18,7 @@ extension Raft {
     /// Whether this member may ask for votes. One that isn't a voter by its own log may when others
     /// count on it; its own vote doesn't count then. One that has joined must have its beginning first.
     var canCampaign: Bool {
-        (configuration.isVoter(id) || isCountedOn) && !log.needsBeginning
+        (configuration.isVoter(id) || isCountedOn) && !log.needsBeginning && !isWithdrawn
     }
 
     /// Whether the leader was heard within an election timeout.
@@ -37,6 +37,23 @@ extension Raft {
         let survivors = configuration.voters.filter { $0 != leader }
         let rank = survivors.firstIndex(of: id) ?? 0
         electionDeadline = now + UInt64(rank) * Self.evidenceRankDelayMicroseconds
+        // Long enough for an election between distant sites.
+        if campaignOrder == .deferred {
+            electionDeadline += settings.electionTimeoutMicroseconds / 2
+        }
+    }
+
+    mutating func setCampaignOrder(_ order: CampaignOrder, now: Microseconds) {
+        if order != .deferred { stopDeferring(now: now) }
+        campaignOrder = order
+    }
+
+    /// The voter that this member waits for after the leader's death is gone too, or cannot win.
+    private mutating func stopDeferring(now: Microseconds) {
+        guard campaignOrder == .deferred, role == .follower, leader == nil, fastElectionsLeft > 0
+        else { return }
+        electionDeadline = min(
+            electionDeadline, now + random.next(in: Self.fastRetryMicroseconds))
     }
 
     mutating func leaderProcessGone(_ gone: MemberID, term goneTerm: Term, now: Microseconds) {
@@ -98,6 +115,7 @@ extension Raft {
     ) {
         let isCovered = log.isCovered(byLastIndex: request.lastIndex, lastTerm: request.lastTerm)
         if !isCovered { noteRefusal(now: now) }
+        if !isCovered { stopDeferring(now: now) }
         let granted = message.term > term && !hearsLeader(now: now) && isCovered
         // A grant speaks of the term asked for; a refusal tells the asker our own.
         pending.sends.append(

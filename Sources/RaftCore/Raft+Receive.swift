@@ -2,6 +2,7 @@
 extension Raft {
     mutating func receive(_ message: Message, now: Microseconds) {
         precondition(message.to == id, "a message for another member")
+        guard !isWithdrawn else { return }
         if let reason = impossibility(in: message) {
             pending.effects.append(.peerFault(message.from, reason: reason))
             return

@@ -15,6 +15,15 @@ public struct Raft: Equatable, Sendable {
         case leader
     }
 
+    /// When a member campaigns, compared with the other voters. It never affects a vote.
+    public enum CampaignOrder: Equatable, Sendable {
+        case equal
+        /// Before some others: its timeout is in the first half of the usual range.
+        case first
+        /// After some other: its timeout is in the second half, and it waits even with evidence.
+        case deferred
+    }
+
     /// This member.
     public let id: MemberID
     /// How it behaves.
@@ -62,6 +71,8 @@ public struct Raft: Equatable, Sendable {
     /// Whether others count this member as a voter, and have older logs, since it last heard a leader.
     var isCountedOn = false
     var wantsCommits = false
+    var campaignOrder: CampaignOrder = .equal
+    var isWithdrawn: Bool = false
 
     // Collected until the next flush.
     var pending = PendingOutput()
@@ -228,6 +239,10 @@ public struct Raft: Equatable, Sendable {
         case .snapshotWritten(let mark): snapshotWritten(mark)
         case .transferLeadership(let target): transferLeadership(to: target, now: now)
         case .commitInterest(let wanted): wantsCommits = wanted
+        case .campaignOrder(let order): setCampaignOrder(order, now: now)
+        case .withdraw:
+            isWithdrawn = true
+            becomeFollower(term: term, leader: nil, now: now)
         }
     }
 
@@ -338,6 +353,11 @@ public struct Raft: Equatable, Sendable {
 
     mutating func resetElectionDeadline(now: Microseconds) {
         let timeout = settings.electionTimeoutMicroseconds
-        electionDeadline = now + random.next(in: timeout..<2 * timeout)
+        let wait: Microseconds = random.next(in: timeout..<2 * timeout)
+        switch campaignOrder {
+        case .equal: electionDeadline = now + wait
+        case .first: electionDeadline = now + (timeout + wait) / 2
+        case .deferred: electionDeadline = now + timeout + wait / 2
+        }
     }
 }

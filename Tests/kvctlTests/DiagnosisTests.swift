@@ -115,7 +115,9 @@ struct DiagnosisTests {
     @Test("nothing is wrong where nothing is, and each check says so")
     func well() {
         let findings = Diagnosis(cluster: Self.healthy).findings
-        #expect(findings.map(\.check) == Finding.Check.allCases.filter { $0 != .tls })
+        #expect(
+            findings.map(\.check)
+                == Finding.Check.allCases.filter { ![.tls, .zones, .fencing].contains($0) })
         #expect(findings.allSatisfy { $0.verdict == .ok }, "\(findings)")
     }
 

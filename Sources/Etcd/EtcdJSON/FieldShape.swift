@@ -31,6 +31,8 @@ package final class FieldShape: Sendable {
     package enum Rule: Sendable {
         case single
         case list
+        /// It counts even when it is zero or empty.
+        case optional
         /// At most one of the message's choices is there, and then it counts even when it is empty.
         case choice
     }

@@ -38,6 +38,16 @@ public struct MemberDetails: Equatable, Sendable {
     public var dataBytes: UInt64?
     /// What is free on that disk.
     public var freeDiskBytes: UInt64?
+    /// Its `--zone`.
+    public var zone: String?
+    /// Its `--leader-priority`.
+    public var leaderPriority: UInt64?
+    /// How much longer it leads because an operator chose it, whatever the priorities.
+    public var leaderHoldSeconds: UInt64?
+    /// What it knows about each other member.
+    public var peers: [Peer] = []
+    /// The members of its restore's source cluster that it has yet to fence.
+    public var unfencedMembers: [UnfencedMember] = []
 
     /// Details that say nothing.
     public init() {}
@@ -60,6 +70,11 @@ public struct MemberDetails: Equatable, Sendable {
         static let memoryBudget: UInt32 = 1_022
         static let certificateNotAfter: UInt32 = 1_040
         static let expiringCertificate: UInt32 = 1_041
+        static let zone: UInt32 = 1_050
+        static let leaderPriority: UInt32 = 1_051
+        static let leaderHold: UInt32 = 1_052
+        static let peers: UInt32 = 1_053
+        static let unfencedMembers: UInt32 = 1_054
     }
 
     /// Appends what is known. A zero says something else than a field that is missing.
@@ -88,6 +103,11 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.memoryBudget, memoryBudgetBytes)
         add(Field.certificateNotAfter, certificateNotAfter)
         WireWriter.appendString(Field.expiringCertificate, expiringCertificate ?? "", to: &message)
+        WireWriter.appendString(Field.zone, zone ?? "", to: &message)
+        add(Field.leaderPriority, leaderPriority)
+        add(Field.leaderHold, leaderHoldSeconds)
+        for peer in peers { peer.append(field: Field.peers, to: &message) }
+        for member in unfencedMembers { member.append(field: Field.unfencedMembers, to: &message) }
     }
 
     /// Reads the report out of a `StatusResponse`, or of those of its fields that a decoder didn't know.
@@ -115,12 +135,18 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.data: dataBytes = try reader.readUInt64(tag)
             case Field.freeDisk: freeDiskBytes = try reader.readUInt64(tag)
             case Field.kept: keptBytes = try reader.readUInt64(tag)
+            case Field.zone: zone = try Self.text(&reader, tag)
+            case Field.leaderPriority: leaderPriority = try reader.readUInt64(tag)
+            case Field.leaderHold: leaderHoldSeconds = try reader.readUInt64(tag)
+            case Field.peers: peers.append(try Peer(decoding: try reader.readBytes(tag)))
+            case Field.unfencedMembers:
+                unfencedMembers.append(try UnfencedMember(decoding: try reader.readBytes(tag)))
             default: try reader.skip(tag)
             }
         }
     }
 
-    private static func text(
+    static func text(
         _ reader: inout WireReader, _ tag: WireTag
     ) throws(WireError) -> String {
         String(decoding: try reader.readBytes(tag), as: UTF8.self)

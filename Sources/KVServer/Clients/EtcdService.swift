@@ -295,6 +295,7 @@ final class EtcdService: GRPCService {
     /// Only root may learn which accounts are unprotected.
     private func details(for principal: Principal?) -> MemberDetails {
         var details = host.report
+        host.addClusterDetails(&details)
         if replica.refusal(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users
         }

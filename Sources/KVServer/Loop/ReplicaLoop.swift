@@ -71,6 +71,9 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Whether the last snapshot found no room: the tries that follow aren't told one by one.
     private var hasNoRoomForSnapshots = false
     @exclusivity(unchecked) private var entryTimes = EntryTimes()
+    private var lag: ReplicationLag = ReplicationLag()
+    private var nextLagSample: Microseconds = 0
+    private static let lagSampleMicroseconds: Microseconds = 50_000
     private let valueDesk: ValueDesk
     @exclusivity(unchecked) private var reservedKeysState: ReservedKeysState?
     @exclusivity(unchecked) private var timer: (deadline: Microseconds, task: Scheduled<Void>)?
@@ -127,6 +130,14 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// The data directory that a member is known with; empty if it never ran.
     func directoryID(of member: MemberID) -> [UInt8] { replica.directoryID(of: member) }
+
+    /// How far each peer is behind; empty unless this member leads.
+    var peerLags: [MemberID: ReplicationLag.Lag] {
+        let (commitIndex, time): (LogIndex, Microseconds) = (replica.commitIndex, now)
+        return Dictionary(uniqueKeysWithValues: replica.peerMatches).mapValues {
+            lag.lag(match: $0, commitIndex: commitIndex, now: time)
+        }
+    }
 
     var restoreGate: RestoreGate { replica.restoreGate }
 
@@ -327,6 +338,13 @@ final class ReplicaLoop: @unchecked Sendable {
 
     private func timerFired() {
         timer = nil
+        let time: Microseconds = now
+        if time >= nextLagSample {
+            nextLagSample = time + Self.lagSampleMicroseconds
+            lag.sample(
+                commitIndex: replica.commitIndex, matches: replica.peerMatches.map(\.match),
+                now: time)
+        }
         // A timer that was armed for a deadline which has moved finds nothing due.
         submit(.timer)
     }
@@ -393,6 +411,10 @@ final class ReplicaLoop: @unchecked Sendable {
         case .sendSnapshot(let peer, let file, let term):
             peers.sendSnapshot(file, term: term, to: peer)
         case .leaderChanged(let leader, let term): leaderChanged(leader, term: term)
+        case .transferringToPreferred(let target):
+            logger.info(
+                "transferring leadership to a member with a higher priority",
+                metadata: ["to": "\(String(target, radix: 16))"])
         case .checkAgain(let request):
             // By now the rules have been read.
             if calls[request.id] != nil { submit(request) }

@@ -28,6 +28,7 @@ struct MemberMetrics {
         add(status, to: &text)
         addSizes(status, to: &text)
         addTraffic(service, to: &text)
+        addPlacement(status, to: &text)
         Self.add(replica.callCounts, to: &text)
         text.add(.exportedSpans, tracer?.exportedSpans)
         text.add(.droppedSpans, tracer?.droppedSpans)
@@ -87,6 +88,17 @@ struct MemberMetrics {
         text.add(.peerReceivedBytes, meters.map { (["From": $0.id], $0.meter.receivedBytes) })
         text.add(.peerSentFailures, meters.map { (["To": $0.id], $0.meter.failures) })
         text.add(.peerRoundTrips, meters.map { (["To": $0.id], $0.meter.roundTrips) })
+    }
+
+    private func addPlacement(_ status: MemberStatus, to text: inout MetricsText) {
+        let own: MemberPlacement = status.placements[status.id] ?? MemberPlacement()
+        text.add(.leaderPriority, [(["zone": own.zone], UInt64(own.leaderPriority))])
+        let lags: [(labels: MetricsText.Labels, lag: ReplicationLag.Lag)] =
+            replica.peerLags.sorted { $0.key < $1.key }.map { id, lag in
+                (["To": String(id, radix: 16)], lag)
+            }
+        text.add(.peerLagEntries, lags.map { ($0.labels, $0.lag.entries) })
+        text.add(.peerLagTime, seconds: lags.map { ($0.labels, Double($0.lag.microseconds) / 1e6) })
     }
 
     // MARK: - Calls

@@ -100,6 +100,14 @@ extension Metric {
     static let term = Metric(.gauge, "martlet_raft_term", "The term of consensus.")
     static let revision = Metric(
         .gauge, "martlet_revision", "The revision of this member's map.")
+    static let leaderPriority: Metric = Metric(
+        .gauge, "martlet_leader_priority", "This member's leader priority, labelled with its zone.")
+    static let peerLagEntries: Metric = Metric(
+        .gauge, "martlet_peer_lag_entries",
+        "Committed entries that another member's disk lacks; reported by the leader only.")
+    static let peerLagTime: Metric = Metric(
+        .gauge, "martlet_peer_lag_seconds",
+        "Age of the oldest committed entry that another member's disk lacks; by the leader only.")
     static let historySize = Metric(
         .gauge, "martlet_history_bytes",
         "What history takes of the quota: a compaction gives it back.")

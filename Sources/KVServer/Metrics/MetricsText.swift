@@ -54,6 +54,12 @@ struct MetricsText {
         for (labels, value) in samples { append(metric.name, labels, "\(value)") }
     }
 
+    mutating func add(_ metric: Metric, seconds samples: [(labels: Labels, value: Double)]) {
+        guard !samples.isEmpty else { return }
+        begin(metric)
+        for (labels, value) in samples { append(metric.name, labels, "\(value)") }
+    }
+
     mutating func add(_ metric: Metric, _ histogram: Histogram) {
         add(metric, [(Self.noLabels, histogram)])
     }

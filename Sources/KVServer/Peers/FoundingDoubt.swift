@@ -15,6 +15,8 @@ final class FoundingDoubt {
     private let members: () -> [ClusterMember]
     private let confirmed: (StartupError) -> Void
     private var isAsking = false
+    /// The cluster that this one was restored to replace. Its return is expected.
+    var supersededClusterID: UInt64?
 
     /// - Parameters:
     ///   - members: of this member's cluster.
@@ -44,6 +46,7 @@ final class FoundingDoubt {
     }
 
     private func compare(with occupant: PeerJoin.Occupant) {
+        guard occupant.clusterID != supersededClusterID else { return }
         // Without a leader it may be what is left of a cluster that was given up.
         guard occupant.hasLeader, occupant.directoryID != identity.directoryID.bytes else { return }
         let isSameMember =

@@ -166,7 +166,7 @@ final class PeerLink {
     private func answered(_ channel: Channel, _ frame: [UInt8]) {
         if isWelcome, PeerEcho.isEcho(frame), let asked = askedForEcho {
             askedForEcho = nil
-            meter.roundTrips.add(Double((.now() - asked).nanoseconds) / 1e9)
+            meter.addRoundTrip(nanoseconds: (.now() - asked).nanoseconds)
             return
         }
         switch PeerWelcome(frame) {
@@ -212,6 +212,7 @@ final class PeerLink {
     private func broke(_ channel: Channel) {
         guard self.channel === channel else { return }
         self.channel = nil
+        meter.recentMicroseconds = []
         meter.failures += 1
         if isWelcome {
             isWelcome = false

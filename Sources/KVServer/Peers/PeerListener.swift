@@ -20,6 +20,7 @@ final class PeerListener {
         /// What somebody hears that wants to join, by its peer URLs; nil for nothing.
         var join: ([String]) -> PeerJoin.Answer?
         var restore: (RestoreInquiry) -> RestoreRecord?
+        var fence: (Fence) -> FenceResponse?
         var frame: (MemberID, [UInt8]) -> Void
         /// A connection that will carry a snapshot; its frames go to the returned receiver.
         var snapshot: (Channel, MemberID) -> SnapshotReceiver?
@@ -95,6 +96,13 @@ final class PeerListener {
         for connection in connections.values { connection.channel.close(promise: nil) }
     }
 
+    /// Ends the connections of all members, and keeps listening.
+    func disconnectMembers() {
+        for connection in connections.values where connection.sender != nil {
+            connection.channel.close(promise: nil)
+        }
+    }
+
     /// Ends the main connection of a member that broke the protocol; it will connect anew.
     func closeMain(of member: MemberID) {
         guard let key = mainConnections[member] else { return }
@@ -162,6 +170,13 @@ final class PeerListener {
         if let inquiry = RestoreInquiry(frame) {
             let response = RestoreInquiry.response(callbacks.restore(inquiry))
             channel.writeAndFlush(PeerFraming.frame(response), promise: nil)
+            channel.close(promise: nil)
+            return
+        }
+        if let fence = Fence(frame) {
+            if let response = callbacks.fence(fence) {
+                channel.writeAndFlush(PeerFraming.frame(response.encoded()), promise: nil)
+            }
             channel.close(promise: nil)
             return
         }

@@ -48,6 +48,10 @@ final class PeerNetwork {
     var wasRefused: (Endpoint) -> Void = { _ in }
     /// Set if the cluster began with a restore for several members.
     var restore: RestoreCoordinator?
+    /// Handles a restored cluster's request to fence this member.
+    var fence: (Fence) -> FenceResponse? = { _ in nil }
+    /// Why this member has no contact with its peers; nil unless it is fenced.
+    private var isolationReason: String?
 
     init(
         identity: DirectoryIdentity, incarnation: UInt64, settings: ReplicaSettings,
@@ -82,6 +86,7 @@ final class PeerNetwork {
                 isRemoved: { [weak self] member in self?.removedIDs.contains(member) ?? false },
                 join: { [weak self] urls in self?.answer(toJoinerAt: urls) },
                 restore: { [weak self] inquiry in self?.restore?.respond(to: inquiry) },
+                fence: { [weak self] fence in self?.fence(fence) },
                 frame: { [weak self] peer, frame in self?.received(frame, from: peer) },
                 snapshot: { [weak self] channel, peer in self?.receiver(on: channel, from: peer) }
             ))
@@ -96,6 +101,16 @@ final class PeerNetwork {
         for link in links { link.close() }
         links.removeAll()
         if snapshotReceiver != nil { receivingDisk.close() }
+    }
+
+    /// Ends all contact with the other members, for the rest of this process.
+    func isolate(reason: String) {
+        isolationReason = reason
+        restore?.close()
+        restore = nil
+        listener?.disconnectMembers()
+        for link in links { link.close() }
+        links.removeAll()
     }
 
     private func link(to peer: MemberID) -> PeerLink? {
@@ -167,6 +182,7 @@ final class PeerNetwork {
     }
 
     private func updateLinks() {
+        guard isolationReason == nil else { return }
         let members = members + strangers
         let moved = links.filter { link in
             members.contains {
@@ -228,7 +244,9 @@ final class PeerNetwork {
 
     /// What a member that is to be started hears; nil if this one doesn't know the others yet.
     private func answer(toJoinerAt urls: [String]) -> PeerJoin.Answer? {
-        guard !members.isEmpty, restore?.isActive ?? true else { return nil }
+        guard !members.isEmpty, isolationReason == nil, restore?.isActive ?? true else {
+            return nil
+        }
         // As people type them, and with TLS or without: a cluster may be on its way from one to the other.
         func endpoints(_ urls: [String]) -> Set<String> {
             Set(urls.compactMap { try? Endpoint($0.lowercased(), flag: "a peer URL").address })
@@ -263,6 +281,7 @@ final class PeerNetwork {
 
     /// Why a hello isn't accepted. The text is logged on both sides.
     private func refusal(of hello: PeerHello) -> String? {
+        if let isolationReason { return isolationReason }
         let sender = String(hello.sender, radix: 16)
         guard hello.lowestVersion <= PeerHello.version, PeerHello.version <= hello.highestVersion
         else {

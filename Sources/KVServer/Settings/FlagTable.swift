@@ -140,6 +140,20 @@ enum FlagTable {
         Flag(
             "advertise-client-urls", .cluster, .list,
             .honoured("URLs to advertise to clients. (default: --listen-client-urls)")),
+        Flag(
+            "zone", .cluster, .text,
+            .honoured(
+                """
+                This member's site or availability zone, for kvctl doctor, kvctl member list \
+                --zones and the web UI. Specific to Martlet.
+                """)),
+        Flag(
+            "leader-priority", .cluster, .number, usual: "50",
+            .honoured(
+                """
+                From 0 to 100. Leadership moves to the healthy voter with the highest priority; \
+                any voter can still lead. Specific to Martlet.
+                """)),
 
         Flag(
             "auto-compaction-mode", .history, .choice(["periodic", "revision"]), usual: "periodic",

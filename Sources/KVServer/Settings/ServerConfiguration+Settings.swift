@@ -185,6 +185,7 @@ extension ServerConfiguration {
         replica.raft.heartbeatIntervalMicroseconds = UInt64(heartbeat) * 1_000
         replica.raft.electionTimeoutMicroseconds = UInt64(election) * 1_000
         replica.scaleRequestTimeout()
+        replica.placement = try placement(settings)
         replica.maxTxnOperations = Int(try settings.number("max-txn-ops", in: 1...Int64.max))
         switch settings.number("quota-backend-bytes") {
         case 0: break
@@ -196,6 +197,18 @@ extension ServerConfiguration {
         replica.retainedEntries = UInt64(
             try settings.number("snapshot-catchup-entries", in: 0...Int64.max))
         return replica
+    }
+
+    private static func placement(
+        _ settings: GivenSettings
+    ) throws(StartupError) -> MemberPlacement {
+        let zone: String = settings.text("zone")
+        guard zone.isEmpty || ZoneName.isValid(zone) else {
+            throw .settings("\(settings.source("zone")) is \"\(zone)\"", remedy: ZoneName.remedy)
+        }
+        let priority: Int64 = try settings.number(
+            "leader-priority", in: 0...Int64(MemberPlacement.priorities.upperBound))
+        return MemberPlacement(zone: zone, leaderPriority: UInt8(priority))
     }
 
     private static func watchProgressMicroseconds(

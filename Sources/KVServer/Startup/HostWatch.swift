@@ -30,6 +30,8 @@ final class HostWatch: @unchecked Sendable {
     private var finding: Finding?
     private var isClosed = false
     var certificates: () -> [CertificateExpiry] = { [] }
+    /// Adds what other parts of the member know to a status response.
+    var addClusterDetails: (inout MemberDetails) -> Void = { _ in }
 
     /// - Parameter syncMicroseconds: see `SyncTimes`.
     init(

@@ -24,6 +24,9 @@ final class Node: @unchecked Sendable {
     private let host: HostWatch
     private let journal: CallJournal
     private let clients: ClientListener
+    private let fenceReceiver: FenceReceiver
+    private var fenceSender: FenceSender?
+    private var foundingDoubt: FoundingDoubt?
     private var isStopping = false
 
     /// How far work on whole snapshots and large ranges stands back behind what clients wait for.
@@ -83,6 +86,14 @@ final class Node: @unchecked Sendable {
                 tracer: journal.tracer),
             configuration: configuration, openFiles: openFiles, security: security.clients,
             loop: loop, logger: logger)
+        fenceReceiver = FenceReceiver(
+            clusterID: identity.clusterID, directory: directory, replica: replica, peers: peers,
+            logger: logger)
+        peers.fence = fenceReceiver.respond
+        host.addClusterDetails = { [unowned self] details in
+            details.addPlacement(self.replica, peers)
+            details.unfencedMembers = fenceSender?.unconfirmed ?? []
+        }
         let replica = replica
         peers.deliver = { event in replica.submit(event) }
         peers.directoryRecord = { member in replica.directoryRecord(of: member) }
@@ -104,6 +115,7 @@ final class Node: @unchecked Sendable {
             logger.critical("stopping: \(error)")
             exit.set(error.exitStatus.rawValue)
         }
+        foundingDoubt = doubt
         peers.wasRefused = { endpoint in doubt.ask(endpoint) }
         logWriter.completed = { completion in replica.submit(.diskCompleted(completion)) }
     }
@@ -116,6 +128,17 @@ final class Node: @unchecked Sendable {
         ) { [loop, exit] in
             // After the response that tells the winner.
             loop.execute { exit.set(ExitCode.restart) }
+        }
+    }
+
+    /// Resumes what the data directory says about fencing. To be called before `start`.
+    func resumeFencing(_ fence: Fence?, plan: FencingPlan?, dialer: PeerDialer) {
+        if let fence { fenceReceiver.resume(fence) }
+        foundingDoubt?.supersededClusterID = plan?.sourceClusterID
+        fenceSender = plan.map {
+            FenceSender(
+                $0, clusterID: replica.status.clusterID, directory: configuration.dataDirectory,
+                dialer: dialer, logger: logger)
         }
     }
 
@@ -133,6 +156,8 @@ final class Node: @unchecked Sendable {
         try clients.listen(on: configuration.listenClients)
         try clients.listen(forHTTPOn: configuration.listenClientHTTP)
         try clients.monitoring.listen(on: configuration.listenMonitoring)
+        // Only a start that succeeds may fence the source cluster.
+        fenceSender?.start()
     }
 
     /// Stops accepting, hands leadership over, finishes what was accepted, leaves.
@@ -140,7 +165,7 @@ final class Node: @unchecked Sendable {
         guard !isStopping else { return }
         isStopping = true
         clients.stopAccepting()
-        if replica.status.isLeader { replica.submit(.transferLeadership(to: nil)) }
+        replica.submit(.shuttingDown)
         // Behind the event just submitted, so that the transfer shows in the status.
         loop.execute { self.waitForHandOver(until: .now() + limit) }
     }
@@ -157,6 +182,7 @@ final class Node: @unchecked Sendable {
         clients.close()
         journal.tracer?.export()
         host.close()
+        fenceSender?.close()
         peers.close()
         logWriter.close()
         backgroundDisk.close()

@@ -46,6 +46,7 @@ enum Server {
         let boot = UInt64.random(in: .min ... .max)
         let (recovered, restore) = try recover(
             configuration, boot: boot, ports, probes, security, logger: logger)
+        let (fence, fencingPlan) = try fencing(configuration, recovered.identity, restore)
         let exit = ExitCode(loop: loop)
         let node: Node
         do {
@@ -60,6 +61,7 @@ enum Server {
                 ports.release()
                 probes.close()
                 if let restore { node.coordinate(restore, dialer: security.dialer) }
+                node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
                 try node.start()
             }.wait()
         } catch {
@@ -83,7 +85,7 @@ enum Server {
                 "version": "\(Version.martlet)",
                 "allocator": "\(Allocator.description)",
             ])
-        ServiceManager.notify("READY=1", "STATUS=serving")
+        ServiceManager.notify("READY=1", "STATUS=\(fence?.notice ?? "serving")")
         let code = exit.wait()
         signals.cancel()
         if code == ExitCode.restart {
@@ -170,6 +172,21 @@ enum Server {
                 logger.warning("cut off a write that a crash tore", metadata: ["at": "\(torn)"])
             }
             return (recovered, place?.restore ?? restore)
+        }
+    }
+
+    /// Whether this member is fenced, and whom it is to fence.
+    private static func fencing(
+        _ configuration: ServerConfiguration, _ identity: DirectoryIdentity,
+        _ restore: RestoreRecord?
+    ) throws(StartupError) -> (Fence?, FencingPlan?) {
+        try reading(configuration) { () throws(LogError) in
+            var disk: PosixDisk = PosixDisk(directory: configuration.dataDirectory)
+            defer { disk.closeAll() }
+            return (
+                try Fence.load(from: &disk, identity: identity),
+                try FencingPlan.load(from: &disk, identity: identity, restore: restore)
+            )
         }
     }
 

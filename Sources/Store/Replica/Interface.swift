@@ -138,6 +138,10 @@ public enum ReplicaEvent: Sendable {
     indirect case forkApplied(AppliedFork)
     /// Hand leadership to this member, or to the best one.
     case transferLeadership(to: MemberID?)
+    /// The process is about to exit: hand leadership over, and do not ask for it back.
+    case shuttingDown
+    /// A restored cluster has superseded this one. Clients get this notice from now on.
+    case fenced(notice: String)
 }
 
 /// The response message to a call.
@@ -209,6 +213,8 @@ public enum ReplicaEffect: Sendable {
     case peerTooOld(MemberID)
     /// Another member leads, or none is known to.
     case leaderChanged(leader: MemberID?, term: Term)
+    /// This leader has begun a transfer to a voter with a higher priority.
+    case transferringToPreferred(MemberID)
     /// The members, what they say of themselves, or what they all go by changed.
     case membersChanged
     /// The history is being compacted without anybody having asked for it.
@@ -313,6 +319,10 @@ public struct MemberStatus: Sendable {
     public var removedIDs: [MemberID] = []
     /// Whether its disk has no room for more of the log.
     public var isDiskFull = false
+    /// Its own zone and leader priority, and those that its peers have announced.
+    public var placements: [MemberID: MemberPlacement] = [:]
+    /// How much longer it leads because an operator chose it; nil if it does not.
+    public var leaderHoldMicroseconds: Microseconds?
 
     /// The header of an answer that is made from this.
     public var responseHeader: ResponseHeader {

@@ -27,11 +27,14 @@ struct NodeState: ~Copyable {
     var connectedPeers: Set<MemberID> = []
     /// What peers said of themselves.
     var peerProfiles: [MemberID: PeerProfile] = [:]
+    var placements: PeerPlacements = PeerPlacements()
 
     var backgroundApply: BackgroundApply = BackgroundApply()
 
     /// Set by `RestoreSession`.
     var restoreGate: RestoreGate = RestoreGate()
+    /// Whether a restored cluster has superseded this one; the gate then stays closed.
+    var isFenced: Bool = false
     /// Set by `DiskSpaceMonitor` while the leader's entries do not fit on this member's disk.
     var isBehindOnFullDisk: Bool = false
     private(set) var isStopping: Bool = false

@@ -35,6 +35,9 @@ extension Replica {
             leases.leaseAnswered(answer, &node)
         case .memberCall(let call): membership.acceptForwarded(call, for: peer, &node, &writes)
         case .stateWanted(let index): snapshots.stateWanted(by: peer, from: index, node, corruption)
+        case .placement(let placement, let canLead):
+            preference.receive(placement, canLead: canLead, from: peer, &node)
+        case .leaderHold(let term): preference.hold(term: term, node)
         case .memberRefused(let sequence, let code, let message):
             membership.forwardRefused(
                 sequence,
@@ -53,6 +56,7 @@ extension Replica {
         node.connectedPeers.insert(peer)
         diskSpace.peerConnected()
         node.core.step(.peerConnected(peer), now: node.now)
+        preference.peerConnected(peer, &node)
         guard peer == node.core.leader else { return }
         reads.pending.restart()
         writes.sendUnsentWrites(&node)
@@ -64,6 +68,7 @@ extension Replica {
         introductions.heard(peer)
         node.connectedPeers.remove(peer)
         node.core.step(.peerDisconnected(peer), now: node.now)
+        preference.peersChanged(&node)
         node.core.step(.leaderProcessGone(leader: peer, term: node.core.term), now: node.now)
     }
 }

@@ -44,7 +44,10 @@ extension Replica {
             quotaBytes: node.store.rules.quotaBytes, stateHash: node.store.stateHash,
             rulesVersion: node.store.rules.version, alarms: node.store.alarms,
             members: node.store.members,
-            removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isShortOfRoom)
+            removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isShortOfRoom,
+            placements: node.placements.announcements.mapValues(\.placement)
+                .merging([node.id: node.settings.placement]) { $1 },
+            leaderHoldMicroseconds: preference.holdEnd(node).map { $0 - node.now })
     }
 
     /// The present state of the map, for reading on with a large range.

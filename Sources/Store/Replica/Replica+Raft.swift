@@ -81,6 +81,7 @@ extension Replica {
 
     private mutating func leaderChanged(to leader: MemberID?, term: Term) {
         drain.leaderChanged(to: leader, term: term, node)
+        preference.leaderChanged(to: leader, &node)
         leases.expirer.stepDown()
         reads.pending.resume()
         node.effects.append(.leaderChanged(leader: leader, term: term))
@@ -95,6 +96,7 @@ extension Replica {
 
     private mutating func becameLeader(term: Term) {
         drain.leaderChanged(to: node.id, term: term, node)
+        preference.leaderChanged(to: node.id, &node)
         leases.expirer.clock.stop()
         clusterVersion.becameLeader(&node)
         diskSpace.becameLeader(node)

@@ -96,7 +96,7 @@ extension Replica {
                 node.respond(request.id, [])
             case .changeMembership: try membership.acceptRecord(request, &node, &writes)
             case .member(let kind): try membership.acceptChange(request, kind, &node, &writes)
-            case .moveLeader: try transfers.accept(request, &node)
+            case .moveLeader: try transfers.accept(request, &node, &preference)
             case .alarm: try acceptAlarm(request)
             case .auth(let call): try acceptAuth(request, call)
             case .memory(.purge): try acceptPurge(request)

@@ -38,6 +38,7 @@ public struct Replica: ~Copyable {
     var watches: WatchManager
     var membership: MembershipManager = MembershipManager()
     var transfers: LeadershipTransfers = LeadershipTransfers()
+    var preference: LeaderPreference = LeaderPreference()
     var announcer: MemberAnnouncer
     var clusterVersion: ClusterVersionManager = ClusterVersionManager()
     var corruption: CorruptionGuard = CorruptionGuard()
@@ -128,6 +129,7 @@ public struct Replica: ~Copyable {
         node.now = now
         switch consume event {
         case .start:
+            preference.peersChanged(&node)
             announcer.announceIfNeeded(&node)
         case .timer:
             timerFired()
@@ -155,6 +157,7 @@ public struct Replica: ~Copyable {
         case .peerDisconnected(let peer):
             node.connectedPeers.remove(peer)
             node.core.step(.peerDisconnected(peer), now: node.now)
+            preference.peersChanged(&node)
         case .peerProcessGone(let peer):
             peerProcessGone(peer)
         case .diskCompleted(let completion):
@@ -170,8 +173,13 @@ public struct Replica: ~Copyable {
         case .snapshotReceived(let snapshot, let sender, let term):
             snapshotReceived(snapshot, from: sender, term: term)
         case .forkApplied(let fork): forkApplied(fork)
+        case .transferLeadership(nil): node.handOverLeadership()
         case .transferLeadership(let target):
             node.core.step(.transferLeadership(to: target), now: node.now)
+        case .shuttingDown:
+            preference.isShuttingDown = true
+            node.handOverLeadership()
+        case .fenced(let notice): fence(notice: notice)
         }
         settle()
         nextDeadline = earliestDeadline()
@@ -188,6 +196,7 @@ public struct Replica: ~Copyable {
         deadline = min(deadline, min(corruption.nextDeadline, diskSpace.nextDeadline))
         deadline = min(deadline, min(reports.nextDeadline(node), retention.nextDeadline(node)))
         deadline = min(deadline, node.backgroundApply.nextDeadline(now: node.now))
+        deadline = min(deadline, preference.nextDeadline)
         return min(deadline, min(replicator.nextDeadline(node), drain.nextDeadline(node)))
     }
 
@@ -200,6 +209,7 @@ public struct Replica: ~Copyable {
             writes.sendUnsentWrites(&node)
             reads.pending.resume()
         }
+        if node.now >= preference.nextDeadline { preference.review(&node) }
         if let fork = node.backgroundApply.waiting.take() { forkApplied(fork) }
         membership.promoteStaged(&node)
         clusterVersion.review(&node)

@@ -50,6 +50,10 @@ public struct ReplicaSettings: Sendable {
     public var watchProgressMicroseconds: Microseconds = 600_000_000
     /// How often a member under load puts on record what its disk holds.
     public var reportMicroseconds: Microseconds = 5_000_000
+    /// This member's zone and leader priority.
+    public var placement: MemberPlacement = MemberPlacement()
+    /// How long a leader that an operator chose stays, although another has a higher priority.
+    public var leaderHoldMicroseconds: Microseconds = 600_000_000
     /// How much history is kept.
     public var history = HistorySettings()
     /// How old kept changes may become, in milliseconds; 0 for any age.
@@ -78,7 +82,7 @@ public struct ReplicaSettings: Sendable {
             abilities.remove(.checksIndirectPermissions)
         }
         if supportedVersion < ClusterRules.versionWithPurgeAndDocumentRules {
-            abilities.remove(.purgesAndValidatesDocuments)
+            abilities.subtract([.purgesAndValidatesDocuments, .knowsPlacement])
         }
         return PeerProfile(abilities: abilities, quotaBytes: store.quotaBytes)
     }

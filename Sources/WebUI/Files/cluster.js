@@ -25,7 +25,8 @@ class ClusterView {
     this.charts = el('div', { class: 'charts' });
     this.facts = el('dl', { class: 'facts' });
     this.remark = el('p', { class: 'quiet' });
-    const heads = ['Member', 'Role', 'Status', 'Applied index', 'Lag', 'Size', 'Latency', 'Client URL'];
+    const heads = ['Member', 'Role', 'Status', 'Applied index', 'Lag', 'Size', 'Latency', 'Zone', 'Priority',
+      'Peer RTT', 'Client URL'];
     place.append(el('h1', {}, 'Cluster'),
       el('div', { class: 'scroll' }, el('table', { class: 'members' }, el('thead', {}, el('tr', {},
         heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)),
@@ -83,6 +84,10 @@ class ClusterView {
     const trouble = isSilent ? '' : (status?.errors ?? []).join(' ');
     const index = status && !isSilent ? Number(status.raftAppliedIndex ?? 0) : null;
     const url = one.clientURLs?.[0];
+    // This member knows its peers' placement, so it shows without --cors and while they are down.
+    const own = this.member.status;
+    const { zone, leaderPriority, roundTripMicroseconds } =
+      (isHere ? own : own.peers?.find((peer) => peer.ID === one.ID)) ?? {};
     return el('tr', {},
       el('th', { scope: 'row' }, one.name || 'not started',
         el('span', { class: 'quiet' }, ` ${hexadecimal(one.ID)}${isHere ? ', this member' : ''}`)),
@@ -93,6 +98,10 @@ class ClusterView {
       el('td', { class: 'figure' }, index === null ? '–' : size(status.dbSize ?? 0)),
       el('td', { class: 'figure' },
         isSilent || latency === undefined ? '–' : `${latency.toFixed(1)} ms`),
+      el('td', {}, zone ?? '–'),
+      el('td', { class: 'figure' }, leaderPriority ?? '–'),
+      el('td', { class: 'figure' },
+        roundTripMicroseconds === undefined ? '–' : `${(roundTripMicroseconds / 1000).toFixed(1)} ms`),
       el('td', {}, url && (isHere ? url : el('a', { href: `${url}/ui/#/cluster` }, url))));
   }
 

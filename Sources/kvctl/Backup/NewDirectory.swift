@@ -33,7 +33,7 @@ enum NewDirectory {
     /// Makes the directory of a new cluster's first member.
     static func make(
         _ path: String, _ identity: DirectoryIdentity, _ state: RestoredState,
-        _ record: RestoreRecord?
+        _ record: RestoreRecord?, fencing: FencingPlan?
     ) throws(CommandFailure) {
         EndSignal.note()
         let wasThere = access(path, F_OK) == 0
@@ -48,6 +48,7 @@ enum NewDirectory {
         var disk = InterruptibleDisk(directory: path)
         do throws(LogError) {
             try record?.save(to: &disk)
+            try fencing?.save(to: &disk)
             try RecoveredReplica.initialize(&disk, identity: identity, state: state)
             do throws(DiskError) {
                 try PosixDisk(directory: path).syncParentDirectory()

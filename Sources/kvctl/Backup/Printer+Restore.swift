@@ -1,6 +1,7 @@
 import EtcdWire
 import JSONCoding
 import KVCore
+import Replica
 
 /// What a restore made.
 struct RestoreReport {
@@ -9,6 +10,7 @@ struct RestoreReport {
     let members: InitialMembers
     let oldRevision: Int64
     let state: RestoredState
+    let fencing: FencingPlan?
 
     var keyCount: Int64 {
         var everything = RangeRequest()
@@ -33,6 +35,7 @@ extension Printer {
                     $0.add("revision", .integer(report.state.view.revision))
                     $0.add("totalKey", .integer(report.keyCount))
                     $0.add("leases", .integer(Int64(report.state.leaseCount)))
+                    if let plan = report.fencing { $0.add("fencesClusterID", plan.sourceClusterID) }
                 }.json)
         }
         var text = TextBuilder()
@@ -42,6 +45,16 @@ extension Printer {
             \(Self.count(report.keyCount, "key")), \(Self.count(Int64(report.state.leaseCount), "lease"))
             Revision \(report.oldRevision) became \(report.state.view.revision)
             """)
+        if let plan = report.fencing {
+            let targets: [String] = plan.targets.map {
+                "\($0.name) (\($0.peerURLs.joined(separator: ",")))"
+            }
+            text.line(
+                """
+                Once started, this member fences cluster \(String(plan.sourceClusterID, radix: 16)): \
+                \(targets.joined(separator: ", "))
+                """)
+        }
         guard members.all.count > 1 else { return text.bytes }
         let cluster = members.all.flatMap { member in member.urls.map { "\(member.name)=\($0)" } }
         let others = members.all.map(\.name).filter { $0 != members.name }

@@ -4,6 +4,7 @@ import Crypto
 import Glibc
 import JSONCoding
 import KVCore
+import Replica
 import Settings
 
 extension SnapshotCommand {
@@ -49,6 +50,13 @@ extension SnapshotCommand {
         @Flag(help: "Serve no clients until a majority of --initial-cluster has joined.")
         var waitForMajority = false
 
+        @Flag(
+            help: """
+                Stop the source cluster's members from serving, now or whenever they return. Never \
+                use it for a copy, such as a staging cluster.
+                """)
+        var fence: Bool = false
+
         @Flag(help: "Accept an etcd database whose SHA-256 is missing or wrong.")
         var skipHashCheck = false
 
@@ -72,57 +80,84 @@ extension SnapshotCommand {
             var progress = ProgressLine()
             defer { progress.finish() }
             progress.show("reading \(source)")
-            let (sourceID, revision, state) = try readSource(members)
+            let content: Content = try readSource(members)
             let record = members.restoreRecord(
-                source: sourceID + (withoutUsers ? " without users" : ""),
+                source: content.id + (withoutUsers ? " without users" : ""),
                 waitsForMajority: waitForMajority)
+            let fencing: FencingPlan? = (fence ? content.cluster : nil).map {
+                FencingPlan(
+                    sourceClusterID: $0.id, members: $0.members, restored: members.identity,
+                    restore: record)
+            }
             progress.show("writing \(path)")
-            try NewDirectory.make(path, members.identity, state, record)
+            try NewDirectory.make(path, members.identity, content.state, record, fencing: fencing)
             progress.finish()
             let report = RestoreReport(
-                source: source, directory: path, members: members, oldRevision: revision,
-                state: state)
+                source: source, directory: path, members: members, oldRevision: content.revision,
+                state: content.state, fencing: fencing)
             Output.write(globals.printer.restored(report))
         }
 
-        /// What identifies the source, its newest revision, and the state to begin with.
-        private func readSource(_ members: InitialMembers) throws -> (String, Int64, RestoredState)
-        {
+        private struct Content {
+            /// What identifies the source.
+            let id: String
+            /// The source's newest revision.
+            let revision: Int64
+            /// Nil for a snapshot of etcd.
+            let cluster: (id: UInt64, members: [ClusterMember])?
+            let state: RestoredState
+        }
+
+        private func readSource(_ members: InitialMembers) throws -> Content {
             let now = Int64(time(nil))
             do {
                 if StoppedMember.isDirectory(source) {
-                    var store = try StoppedMember.wholeState(in: source)
-                    if withoutUsers { store.forgetUsers() }
+                    var clusterID: UInt64 = 0
+                    let store: Store = try StoppedMember.wholeState(
+                        in: source, clusterID: &clusterID)
                     Output.note(
                         """
                         the log in \(source) ends with entry \(store.appliedIndex) of term \
                         \(store.appliedTerm); if there are other survivors, the highest term wins, \
                         then the highest entry
                         """)
-                    return (
-                        Self.sourceID(of: store), store.revision,
-                        try store.restored(
-                            at: now, membership: members.record, tokenSecret: Self.tokenSecret)
-                    )
+                    return try content(of: store, clusterID: clusterID, members, now)
                 }
                 let file = try SnapshotFile(source)
                 if !skipHashCheck { try file.checkHash() }
                 switch file.writer {
                 case .martlet(let clusterID):
-                    var store = try file.loadStore(clusterID: clusterID)
-                    if withoutUsers { store.forgetUsers() }
-                    return (
-                        Self.sourceID(of: store), store.revision,
-                        try store.restored(
-                            at: now, membership: members.record, tokenSecret: Self.tokenSecret)
-                    )
+                    return try content(
+                        of: try file.loadStore(clusterID: clusterID), clusterID: clusterID, members,
+                        now)
                 case .etcd:
+                    guard !fence else {
+                        throw CommandFailure.usage(
+                            """
+                            --fence cannot fence etcd, which wrote \(source); omit the flag, and stop \
+                            etcd's members yourself
+                            """)
+                    }
                     let (revision, state) = try importEtcd(file, members, now)
-                    return (try Self.sourceID(of: file), revision, state)
+                    return Content(
+                        id: try Self.sourceID(of: file), revision: revision, cluster: nil,
+                        state: state)
                 }
             } catch let error as RestorationError {
                 throw CommandFailure("\(source) can't be restored: \(error.reason)")
             }
+        }
+
+        private func content(
+            of store: consuming Store, clusterID: UInt64, _ members: InitialMembers, _ now: Int64
+        ) throws -> Content {
+            if withoutUsers { store.forgetUsers() }
+            let (id, revision): (String, Int64) = (Self.sourceID(of: store), store.revision)
+            let sourceMembers: [ClusterMember] = store.members
+            return Content(
+                id: id, revision: revision, cluster: (clusterID, sourceMembers),
+                state: try store.restored(
+                    at: now, membership: members.record, tokenSecret: Self.tokenSecret))
         }
 
         /// Survivors whose logs end at the same entry are the same source.

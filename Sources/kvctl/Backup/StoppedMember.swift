@@ -13,8 +13,10 @@ enum StoppedMember {
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
-    /// All that the directory holds, known as committed or not.
-    static func wholeState(in directory: String) throws(CommandFailure) -> Store {
+    /// All that the directory holds, known as committed or not. Sets `clusterID` to its cluster's.
+    static func wholeState(in directory: String, clusterID: inout UInt64) throws(CommandFailure)
+        -> Store
+    {
         // Keeps the member from being started meanwhile.
         let lock: DirectoryLock
         do throws(DirectoryLockError) {
@@ -26,6 +28,7 @@ enum StoppedMember {
         defer { disk.closeAll() }
         let recovered: RecoveredReplica
         let identity = try identity(in: directory, &disk)
+        clusterID = identity.clusterID
         do throws(LogError) {
             // What the members refused for want of space they applied to a store of another quota. Rather
             // a refused write too many than an acknowledged one too few.

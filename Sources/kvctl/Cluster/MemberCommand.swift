@@ -15,9 +15,18 @@ struct MemberCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the members.")
 
+        @Flag(help: "Query every member, and show zones, leader priorities, lag and round trips.")
+        var zones: Bool = false
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
+            if zones {
+                // This request reports an unreachable cluster or a rejected login as usual.
+                _ = try await globals.makeClient().memberList(linearizable: false)
+                let cluster: ClusterState = await (try ClusterExaminer(globals)).examine()
+                return Output.write(globals.printer.zones(Topology(cluster: cluster)))
+            }
             let response = try await globals.makeClient().memberList()
             Output.write(globals.printer.members(response))
         }
@@ -142,7 +151,10 @@ struct MemberCommand: AsyncParsableCommand {
 /// `kvctl move-leader …`.
 struct MoveLeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "move-leader", abstract: "Transfer leadership to another member.")
+        commandName: "move-leader", abstract: "Transfer leadership to another member.",
+        discussion: """
+            If a voter has a higher --leader-priority, leadership returns to it after 10 minutes.
+            """)
 
     @Argument(help: "The member ID of the new leader.")
     var id: MemberIdentifier

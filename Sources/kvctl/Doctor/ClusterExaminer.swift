@@ -1,6 +1,7 @@
 import EtcdMessages
 import Glibc
 import KVClient
+import KVCore
 import NIOCore
 import NIOPosix
 import Settings
@@ -26,6 +27,11 @@ struct ClusterExaminer: Sendable {
         var members: [Etcd.Member]
         /// What it knew to be committed when it was asked first.
         var committed: UInt64
+
+        var clusterID: UInt64 { answer.status.header.clusterID }
+        var progress: (Int64, UInt64) {
+            (answer.status.header.revision, answer.status.raftAppliedIndex)
+        }
     }
 
     let endpoints: [Endpoint]
@@ -134,9 +140,12 @@ struct ClusterExaminer: Sendable {
     /// A member that keeps up has applied in a moment what any had committed before. Comparing two of them
     /// at once would find differences wherever there is load.
     private func waitUntilApplied(_ answers: inout Answers) async {
-        let committed = answers.compactMap { try? $0.result.get().committed }.max() ?? 0
+        let commitIndexes: [UInt64: UInt64] = Dictionary(
+            answers.compactMap { try? $0.result.get() }.map { ($0.clusterID, $0.committed) },
+            uniquingKeysWith: max)
         for (index, (endpoint, result)) in answers.enumerated() {
-            guard case .success(var said) = result, said.answer.status.raftAppliedIndex < committed
+            guard case .success(var said) = result, let committed = commitIndexes[said.clusterID],
+                said.answer.status.raftAppliedIndex < committed
             else { continue }
             let client = client(endpoint)
             let deadline = ContinuousClock.now + Self.catchUpWait
@@ -191,11 +200,12 @@ struct ClusterExaminer: Sendable {
 
     // MARK: - Who is who
 
-    /// The members as the one lists them that has applied most.
+    /// The members as the one lists them that has applied most. A restored cluster's log is shorter
+    /// than its source's, but its revision is higher.
     private static func members(_ answers: Answers) -> [Etcd.Member] {
         let newest =
             answers.compactMap { try? $0.result.get() }.filter { !$0.members.isEmpty }
-            .max { $0.answer.status.raftAppliedIndex < $1.answer.status.raftAppliedIndex }
+            .max { $0.progress < $1.progress }
         if let newest { return newest.members }
         // Nobody lists them: those that answer are known by that.
         return answers.compactMap { endpoint, result in
@@ -249,6 +259,27 @@ struct ClusterExaminer: Sendable {
             case .failure, .success: break
             }
         }
+        state.relatedClusters = relatedClusters(of: state, answers)
         return state
+    }
+
+    private static func relatedClusters(
+        of state: ClusterState, _ answers: Answers
+    ) -> [RelatedCluster] {
+        guard let own = state.members.compactMap({ $0.answer?.status.header }).first else {
+            return []
+        }
+        let lowestRestored: Int64 = Store.revision(restoredFrom: 0, at: 0)
+        let peerURLs: Set<String> = Set(state.members.flatMap(\.member.peerUrls))
+        return answers.compactMap { endpoint, result in
+            guard case .success(let said) = result, said.clusterID != own.clusterID,
+                max(own.revision, said.answer.status.header.revision) >= lowestRestored,
+                !peerURLs.isDisjoint(with: said.members.flatMap(\.peerUrls))
+            else { return nil }
+            return RelatedCluster(
+                id: said.clusterID, url: endpoint.description,
+                revision: said.answer.status.header.revision,
+                isFenced: said.answer.fenceNotice != nil)
+        }
     }
 }

@@ -8,6 +8,16 @@ struct ClusterState: Sendable {
     var members: [MemberState] = []
     /// Given endpoints that don't answer and belong to no member, or to another cluster.
     var strayEndpoints: [ClosedPort] = []
+    var relatedClusters: [RelatedCluster] = []
+}
+
+/// Another cluster that has a member at the same peer URL: one was restored from the other.
+struct RelatedCluster: Sendable {
+    var id: UInt64
+    /// The client URL at which one of its members responded.
+    var url: String
+    var revision: Int64
+    var isFenced: Bool
 }
 
 /// A member, and what it says if it answers.

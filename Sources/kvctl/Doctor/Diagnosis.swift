@@ -9,6 +9,7 @@ struct Diagnosis {
 
     var findings: [Finding] {
         guard !cluster.members.isEmpty else { return [nobodyAnswers] }
+        guard !isSuperseded else { return superseded }
         return Finding.Check.allCases.flatMap(findings)
     }
 
@@ -27,6 +28,8 @@ struct Diagnosis {
         case .users: users
         case .memory: memory
         case .tls: certificates
+        case .zones: zones
+        case .fencing: fencing
         }
     }
 

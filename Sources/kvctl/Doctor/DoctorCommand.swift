@@ -9,8 +9,9 @@ struct DoctorCommand: AsyncParsableCommand {
         abstract: "Diagnose cluster problems and suggest fixes.",
         discussion: """
             Checks quorum, members, ports, progress, alarms, space, disks, clocks, versions, open \
-            files, users, memory and certificates. For each problem, it prints the member and the \
-            command to run. It queries every listed member, needs no leader and changes nothing.
+            files, users, memory, certificates, zones and fencing. For each problem, it prints the \
+            member and the command to run. It queries every listed member, needs no leader and \
+            changes nothing.
 
             Exits with 0 if the cluster is healthy, otherwise with 1. Data that an older member \
             or etcd does not report is "unknown", which is not a failure.

@@ -4,7 +4,7 @@ struct Finding: Equatable {
     enum Check: String, CaseIterable {
         case quorum, members, ports, progress, alarms, space, disks, clocks, versions, files
         case users, memory
-        case tls
+        case tls, zones, fencing
     }
 
     enum Verdict: String {

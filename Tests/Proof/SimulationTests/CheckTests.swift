@@ -17,6 +17,23 @@ struct CheckTests {
         }
     }
 
+    @Test("transfers by priority that go downwards, come too soon, or go to a full disk")
+    func preferredTransfers() throws {
+        var check = PreferredTransfers(electionTimeout: 10, checksTimes: true)
+        func transfer(at now: Microseconds, isUpwards: Bool = true) throws {
+            try check.observeTransfer(from: 1, to: 2, isUpwards: isUpwards, now: now)
+        }
+        check.observeLeader(1, at: 1, now: 100)
+        #expect(throws: Violation.self) { try transfer(at: 110) }
+        #expect(throws: Violation.self) { try transfer(at: 200, isUpwards: false) }
+        try transfer(at: 200)
+        #expect(throws: Violation.self) { try transfer(at: 230) }
+        check.observeDisk(of: 2, isFull: true, now: 300)
+        #expect(throws: Violation.self) { try transfer(at: 400) }
+        check.observeDisk(of: 2, isFull: false, now: 410)
+        try transfer(at: 500)
+    }
+
     @Test("a second vote in a term, also after a restart")
     func votes() throws {
         var check = VotesAreKept()

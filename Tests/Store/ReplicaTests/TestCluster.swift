@@ -29,6 +29,9 @@ final class TestCluster {
         /// The newest rules that its program follows.
         var rulesVersion = ClusterRules.newestVersion
         var quotaBytes: UInt64?
+        var placement = MemberPlacement()
+        /// When it began transfers to a preferred member.
+        var preferredTransfers: [Microseconds] = []
         /// Peers that it found too old.
         var tooOld: [MemberID] = []
 
@@ -169,6 +172,7 @@ final class TestCluster {
         var settings = settings
         settings.supportedVersion = nodes[position].rulesVersion
         settings.store.quotaBytes = nodes[position].quotaBytes ?? settings.store.quotaBytes
+        settings.placement = nodes[position].placement
         return settings
     }
 
@@ -237,6 +241,7 @@ final class TestCluster {
         case .leaderChanged(let leader, _): node.leader = leader
         case .membersChanged, .doubtChanged, .audit, .checkAgain: break
         case .compacting(let compaction): compactions.append(compaction)
+        case .transferringToPreferred: node.preferredTransfers.append(now)
         case .peerTooOld(let peer): node.tooOld.append(peer)
         case .roomChanged(let shortage): node.shortages.append(shortage)
         case .stop(let failure): node.stopped = failure

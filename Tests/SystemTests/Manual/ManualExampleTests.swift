@@ -9,7 +9,7 @@ import Testing
 struct ManualExampleTests {
     private enum Scenario: String {
         case readme, configuration, agent, deployment, recovery, security, gateway, monitoring
-        case migration, services, consul
+        case migration, services, consul, sites
     }
 
     @Test("every code block runs, is output, or says why it does not run")
@@ -36,6 +36,7 @@ struct ManualExampleTests {
     @Test(.needs(.curl, .dig)) func services() throws { try check(.services) }
     @Test(.needs(.curl)) func consul() throws { try check(.consul) }
     @Test func deployment() throws { try check(.deployment) }
+    @Test(.needs(.curl)) func sites() throws { try check(.sites) }
     @Test func recovery() throws { try check(.recovery) }
     @Test(.needs(.openssl)) func security() throws { try check(.security) }
     @Test(.needs(.curl)) func gateway() throws { try check(.gateway) }

@@ -621,6 +621,8 @@ def tells_how_the_cluster_is(page):
     page.until("three members", lambda: len(page.texts(".members tbody tr")) == 3)
     page.until("all answer", lambda: page.text(".members").count("\treachable") == 3)
     assert page.text(".members").count("leader") == 1
+    page.until("zones and priorities", lambda: page.text(".members").count("\teast-1\t0\t") == 3)
+    page.until("round trips", lambda: page.text(".members").count("\teast-1\t0\t–") == 1)
     assert len(page.all(".charts svg")) == 3
 
 

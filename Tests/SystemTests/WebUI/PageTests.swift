@@ -51,7 +51,8 @@ struct PageTests {
     }
 
     private static func startedCluster(size: Int = 3) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: size)
+        let cluster = try ProcessCluster(
+            size: size, extraArguments: ["--zone=east-1", "--leader-priority=0"])
         try cluster.startAll()
         try await cluster.waitUntilServing()
         try await eventually("cluster version 6, which a purge needs", limit: .seconds(60)) {

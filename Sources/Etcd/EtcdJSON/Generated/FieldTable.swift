@@ -140,6 +140,8 @@ package enum MessageName: Int, CaseIterable, Sendable {
     case lockResponse
     case unlockRequest
     case unlockResponse
+    case peerStatus
+    case unfencedMember
 }
 
 extension MessageShape {
@@ -598,6 +600,11 @@ extension MessageShape {
             FieldShape(1022, "memoryBudgetBytes", .uint64),
             FieldShape(1040, "certificateNotAfter", .uint64),
             FieldShape(1041, "expiringCertificate", .string),
+            FieldShape(1050, "zone", .string),
+            FieldShape(1051, "leaderPriority", .uint64, .optional),
+            FieldShape(1052, "leaderHoldSeconds", .uint64),
+            FieldShape(1053, "peers", .message(.peerStatus), .list),
+            FieldShape(1054, "unfencedMembers", .message(.unfencedMember), .list),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),
@@ -769,6 +776,19 @@ extension MessageShape {
         ]),
         MessageShape("v3lockpb.UnlockResponse", [
             FieldShape(1, "header", .message(.responseHeader)),
+        ]),
+        MessageShape("etcdserverpb.PeerStatus", [
+            FieldShape(1, "ID", .uint64),
+            FieldShape(2, "zone", .string),
+            FieldShape(3, "leaderPriority", .uint64, .optional),
+            FieldShape(4, "roundTripMicroseconds", .uint64),
+            FieldShape(5, "lagEntries", .uint64, .optional),
+            FieldShape(6, "lagMicroseconds", .uint64, .optional),
+        ]),
+        MessageShape("etcdserverpb.UnfencedMember", [
+            FieldShape(1, "name", .string),
+            FieldShape(2, "peerURL", .string),
+            FieldShape(3, "reason", .string),
         ]),
     ] }
 }

@@ -136,6 +136,8 @@ public struct PeerTarget: FuzzTarget {
             case .leaseAnswer: trace.note("sends leaseAnswer")
             case .memberCall: trace.note("sends memberCall")
             case .stateWanted: trace.note("sends stateWanted")
+            case .placement: trace.note("sends placement")
+            case .leaderHold: trace.note("sends leaderHold")
             case .memberRefused: trace.note("sends memberRefused")
             }
         } catch {

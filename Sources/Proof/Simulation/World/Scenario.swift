@@ -32,6 +32,8 @@ public struct Scenario: Sendable {
     var endsInDisaster = false
     /// Whether no fault happens, an installer grows the cluster, and requests must not time out.
     var isSteady = false
+    /// Leader priorities by position, repeated for further members; empty for the default.
+    var priorities: [UInt8] = []
     /// A loss of power at a chosen place; nil for none.
     var powerFailure: PowerFailure?
 
@@ -217,10 +219,20 @@ public struct Scenario: Sendable {
         drawMemory(seed)
         drawHistory(seed)
         drawContent(seed)
+        drawPriorities(seed)
         var ends = RandomStream(seed: seed ^ 0xD15A_57E4)
         endsInDisaster = ends.chance(work.weights.grant > 10 ? 300 : 120)
         var reports = RandomStream(seed: seed ^ 0x4E_9047)
         settings.reportMicroseconds = reports.draw(UInt64(200_000)...5_000_000)
+    }
+
+    /// From a stream of its own. Few distinct values, so that some members are equal.
+    private mutating func drawPriorities(_ seed: UInt64) {
+        var random: RandomStream = RandomStream(seed: seed ^ 0x5_17E5)
+        guard random.chance(250) else { return }
+        priorities = (0..<7).map { _ in random.pick([0, 50, 50, 100, 100]) ?? 0 }
+        settings.leaderHoldMicroseconds =
+            random.draw(UInt64(8)...12) * settings.raft.electionTimeoutMicroseconds
     }
 
     /// From a stream of its own: validation rules, empty values, frequent progress notifications.

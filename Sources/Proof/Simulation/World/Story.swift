@@ -15,6 +15,9 @@ extension World {
         case .leaseCall(let call): "\(call.purpose) lease \(call.lease)"
         case .memberCall(let call): "change the membership (\(call.kind))"
         case .stateWanted(let index): "send me your state of \(index) or later"
+        case .placement(let placement, let canLead):
+            "priority \(placement.leaderPriority), \(canLead ? "can" : "cannot") lead"
+        case .leaderHold(let term): "stay the leader of term \(term)"
         case .memberRefused(_, _, let message): "no change: \(message)"
         case .leaseAnswer(let answer): "lease answer \(answer.outcome)"
         }

@@ -63,17 +63,20 @@ extension World {
             if phase == .faults { upgrade(members[Int(peer) - 1]) }
         case .leaderChanged(let leader, let term):
             if leader == member.id { newestLeadership = now }
+            preferredTransfers.observeLeader(leader, at: member.id, now: now)
             if heldFrames[member.position] != nil, faults.random.chance(500) {
                 releaseFrames(to: member.position)
             }
             let name =
                 leader == member.id ? "leads" : leader.map { "follows n\($0)" } ?? "has no leader"
             tell("n\(member.id) \(name) in term \(term)")
+        case .transferringToPreferred(let target): checkTransfer(from: member, to: target)
         case .membersChanged, .audit: break
         case .checkAgain(let request): schedule(.resubmit(request, member: member.position), in: 0)
         case .compacting(let compaction):
             tell("n\(member.id) compacts to \(compaction.revision), for \(compaction.reason)")
         case .roomChanged(let shortage):
+            preferredTransfers.observeDisk(of: member.id, isFull: shortage != nil, now: now)
             tell("n\(member.id) \(shortage == nil ? "has room for its log again" : "has no room")")
         case .stop(let failure): stopped(member, failure)
         }

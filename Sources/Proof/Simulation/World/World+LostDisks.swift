@@ -160,7 +160,8 @@ extension World {
     /// An old copy has something to say to a peer that knows it for one.
     func checkOutdated(_ member: Member, sending frame: [UInt8]) {
         guard member.isOutdated else { return }
-        // Denying that it leads promises nothing.
+        // Neither its zone and priority nor denying that it leads promises anything.
+        if case .placement? = try? PeerCodec.decode(frame, from: member.id, to: 0) { return }
         if case .leaseAnswer(let answer)? = try? PeerCodec.decode(frame, from: member.id, to: 0),
             case .notLeader = answer.outcome
         {

@@ -152,7 +152,9 @@ extension World {
     private func breakTheRest() -> [Int] {
         var reachable: [Int] = []
         for member in members where !healed.contains(member.position) {
-            if scenario.disk.fillsEveryMicroseconds > 0, faults.random.chance(500) {
+            if scenario.disk.fillsEveryMicroseconds > 0, faults.random.chance(500),
+                !isStaging(member)
+            {
                 // Its disk stays full, and all else is well.
                 member.disk.capacity = member.disk.usedBytes
                 member.pausedUntil = now
@@ -176,6 +178,14 @@ extension World {
             }
         }
         return reachable
+    }
+
+    /// Such a member gets a vote once it has caught up, and the healed ones may be no majority then.
+    private func isStaging(_ member: Member) -> Bool {
+        members.contains { other in
+            other.process?.replica.status.members
+                .contains { $0.id == member.id && $0.role == .staging } ?? false
+        }
     }
 
     private func repair(_ member: Member) {
@@ -234,13 +244,13 @@ extension World {
     }
 
     /// Whether a healed member is one of those that the committed configuration names.
-    private func isServing(_ member: Member) -> Bool {
+    func isServing(_ member: Member) -> Bool {
         guard let leader = healedLeader else { return false }
         return leader.process!.replica.configuration.contains(member.id)
     }
 
     /// Of the healed ones, or one whose disk is full while it still has a segment to write to.
-    private var healedLeader: Member? {
+    var healedLeader: Member? {
         members.filter { healed.contains($0.position) || $0.disk.capacity < .max }
             .filter { $0.process?.replica.isLeader ?? false }
             .max { $0.process!.replica.term < $1.process!.replica.term }

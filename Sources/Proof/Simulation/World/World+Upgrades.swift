@@ -9,6 +9,7 @@ extension World {
         var settings = scenario.settings
         settings.supportedVersion = member.rulesVersion
         settings.store.quotaBytes = member.quotaBytes ?? settings.store.quotaBytes
+        settings.placement.leaderPriority = priority(of: member)
         return settings
     }
 

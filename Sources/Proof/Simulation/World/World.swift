@@ -102,6 +102,7 @@ public final class World {
     private var timesGoOn = TimesGoOn()
     private var acknowledgementsStand = AcknowledgementsStand()
     var leadersHearAQuorum: LeadersHearAQuorum
+    var preferredTransfers: PreferredTransfers
     /// Answers that are held back, by who they are for.
     var heldFrames: [Int: [Event]] = [:]
     var powerProbe: PowerProbe
@@ -128,6 +129,8 @@ public final class World {
         leadersHearAQuorum = LeadersHearAQuorum(
             patience: 2 * timeout + 2 * timeout * scenario.machine.slowestPerMillion / 1_000_000
                 + 10_000)
+        preferredTransfers = PreferredTransfers(
+            electionTimeout: timeout, checksTimes: !scenario.machine.jumps)
         canon = CommittedCanon(start: scenario.genesis.position)
         termsAreCampaignedFor = TermsAreCampaignedFor(start: scenario.genesis.position.term)
         logMatching = LogMatching(start: scenario.genesis.position.index)
@@ -166,6 +169,7 @@ public final class World {
         beQuiet()
         runUntilQuiet()
         checkConvergence()
+        checkPreferredLeader()
         var result = RunResult(
             seed: seed, violation: violation, traceHash: trace.hash, events: eventCount,
             simulatedMicroseconds: now, counts: clients.oracle.counts,
@@ -339,6 +343,7 @@ public final class World {
         member.condition = .running
         member.newestRulesEver = max(member.newestRulesEver, member.rulesVersion)
         member.wakesAt = .max
+        preferredTransfers.started(member.id)
         let torn = recovered.tornTail.map { ", cut a torn tail in \($0)" } ?? ""
         let count = recovered.entryCount
         member.process = Member.Process(

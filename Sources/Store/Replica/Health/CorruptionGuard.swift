@@ -44,7 +44,7 @@ struct CorruptionGuard {
         guard isAlarmed, node.now >= nextDeadline else { return }
         nextDeadline = node.now + Self.retryMicroseconds
         if node.core.isLeader, awaitsResync || !node.store.isInDoubt(0) {
-            node.core.step(.transferLeadership(to: nil), now: node.now)
+            node.handOverLeadership()
         } else if awaitsResync, let leader = node.core.leader {
             node.effects.append(
                 .sendPeer(

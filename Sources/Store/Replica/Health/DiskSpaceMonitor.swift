@@ -50,16 +50,20 @@ struct DiskSpaceMonitor {
                 : node.settings.roomLookMicroseconds)
     }
 
-    /// Hands leadership to the voter that lacks least among those that weren't asked yet. False if
-    /// there is none; then all may be asked again.
+    /// Hands leadership to the voter with the highest priority, then the longest log, among those
+    /// that weren't asked yet. False if there is none; then all may be asked again.
     private mutating func offerLeadershipToNext(_ node: inout NodeState) -> Bool {
         guard node.core.isLeader else { return false }
         let next = node.core.peerStates
             .filter {
                 node.core.configuration.isVoter($0.member) && !offered.contains($0.member)
                     && $0.lastContact + node.settings.raft.electionTimeoutMicroseconds >= node.now
+                    && node.placements.canLead($0.member, now: node.now) != false
             }
-            .max { $0.match < $1.match }
+            .max {
+                (node.placements.priority(of: $0.member), $0.match)
+                    < (node.placements.priority(of: $1.member), $1.match)
+            }
         guard let next else {
             offered = []
             return false

@@ -26,6 +26,8 @@ package enum PeerCodec {
         case forwardRefusedWithReason = 38
         case stateWanted = 39
         case leaseCallByUser = 40
+        case placement = 41
+        case leaderHold = 42
     }
 
     // MARK: - Writing
@@ -72,6 +74,13 @@ package enum PeerCodec {
         case .stateWanted(let index):
             frame.append(Tag.stateWanted.rawValue)
             frame.append(littleEndian: index)
+        case .placement(let placement, let canLead):
+            frame += [Tag.placement.rawValue, placement.leaderPriority]
+            frame.append(canLead)
+            frame.append(lengthPrefixed: placement.zone.utf8)
+        case .leaderHold(let term):
+            frame.append(Tag.leaderHold.rawValue)
+            frame.append(littleEndian: term)
         case .memberRefused(let sequence, let code, let message):
             frame.append(Tag.memberRefused.rawValue)
             frame.append(littleEndian: sequence)
@@ -219,6 +228,12 @@ package enum PeerCodec {
             }
             return .forward(term: term, envelopes: envelopes)
         case .stateWanted: return .stateWanted(from: try reader.number())
+        case .placement:
+            let (priority, canLead): (UInt8, Bool) = (try reader.integer(), try reader.bool())
+            return .placement(
+                MemberPlacement(zone: try reader.string(), leaderPriority: priority),
+                canLead: canLead)
+        case .leaderHold: return .leaderHold(try reader.number())
         case .forwardRefused: return .forwardRefused(try decodeRefusal(&reader, reason: nil))
         case .forwardRefusedWithReason:
             let term = try reader.number()
@@ -317,7 +332,7 @@ package enum PeerCodec {
             return .readIndexResponse(context: context, index: isKnown ? index : nil)
         case .forward, .forwardRefused, .forwardRefusedWithReason, .leaseCall, .leaseCallByUser,
             .leaseAnswer,
-            .memberCall, .memberRefused, .stateWanted:
+            .memberCall, .memberRefused, .stateWanted, .placement, .leaderHold:
             preconditionFailure("these are decoded before")
         }
     }

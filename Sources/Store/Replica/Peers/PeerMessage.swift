@@ -27,6 +27,12 @@ package enum PeerMessage: Equatable, Sendable {
     /// Send a snapshot of this entry or a later one: the sender's own state is of no use.
     case stateWanted(from: LogIndex)
 
+    /// The sender's zone and priority, and whether it is fit to lead now. Only for peers with
+    /// `PeerAbilities.knowsPlacement`, like the next.
+    case placement(MemberPlacement, canLead: Bool)
+    /// An operator has chosen the receiver to lead this term, whatever its priority.
+    case leaderHold(Term)
+
     package struct ForwardRefusal: Equatable, Sendable {
         /// The writes, by sequence.
         package var sequences: [UInt64]
@@ -116,10 +122,12 @@ public struct PeerAbilities: OptionSet, Equatable, Sendable {
     public static let checksIndirectPermissions = PeerAbilities(rawValue: 32)
     /// It supports cluster version 6.
     public static let purgesAndValidatesDocuments = PeerAbilities(rawValue: 64)
+    /// It understands zones and leader priorities.
+    public static let knowsPlacement: PeerAbilities = PeerAbilities(rawValue: 128)
     /// All that this version is able to.
     public static let all: PeerAbilities = [
         .changesMembers, .followsRules, .echoes, .knowsUsers, .remembers,
-        .checksIndirectPermissions, .purgesAndValidatesDocuments,
+        .checksIndirectPermissions, .purgesAndValidatesDocuments, .knowsPlacement,
     ]
 
     /// The newest version of the cluster's rules that it follows.

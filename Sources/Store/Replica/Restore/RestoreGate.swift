@@ -49,6 +49,7 @@ package struct RestoreGate: Equatable, Sendable {
 
 extension Replica {
     mutating func setRestoreGate(_ gate: RestoreGate, now: Microseconds) {
+        guard !node.isFenced else { return }
         let wasOpen = node.restoreGate.mode == .open
         node.restoreGate = gate
         guard wasOpen != (gate.mode == .open) else { return }
@@ -59,6 +60,13 @@ extension Replica {
             // Clients could not renew their leases, so they get the time that a new leader gives.
             leases.expirer.start(node)
         }
+    }
+
+    /// Stops serving and taking part in consensus, until the process ends.
+    mutating func fence(notice: String) {
+        setRestoreGate(RestoreGate(.stopped, notice), now: node.now)
+        node.isFenced = true
+        node.core.step(.withdraw, now: node.now)
     }
 
     private var hasUnappliedLeaseEntry: Bool {

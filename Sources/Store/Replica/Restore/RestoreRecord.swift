@@ -129,15 +129,14 @@ package struct RestoreRecord: Equatable, Sendable {
 
 // MARK: - Encoding
 
-extension RestoreRecord {
-    private static let magic = Array("MARTRST\n".utf8)
+extension RestoreRecord: SealedRecord {
+    package static let file: String = "restore"
+    package static let magic: [UInt8] = Array("MARTRST\n".utf8)
 
-    /// The bytes on disk and between members.
-    package func encoded() -> [UInt8] {
+    package func appendBody(to bytes: inout [UInt8]) {
         func bits(_ flags: Bool...) -> UInt8 {
             flags.reversed().reduce(0) { $0 << 1 | ($1 ? 1 : 0) }
         }
-        var bytes = Self.magic
         bytes.append(lengthPrefixed: fingerprint)
         for number in [clusterID, memberID, founderID] { bytes.append(littleEndian: number) }
         bytes += [phase.rawValue, bits(waitsForMajority, hasClientWrites)]
@@ -145,8 +144,7 @@ extension RestoreRecord {
         for member in members {
             bytes.append(littleEndian: member.id)
             bytes.append(lengthPrefixed: member.name.utf8)
-            bytes.append(littleEndian: UInt32(member.urls.count))
-            for url in member.urls { bytes.append(lengthPrefixed: url.utf8) }
+            bytes.append(strings: member.urls)
             let conflict = member.conflict
             bytes.append(member.presence.rawValue)
             bytes.append(
@@ -155,22 +153,9 @@ extension RestoreRecord {
                     conflict?.hasClientWrites == true))
             bytes.append(littleEndian: conflict?.clusterID ?? 0)
         }
-        bytes.append(littleEndian: CRC32C.checksum(bytes))
-        return bytes
     }
 
-    /// Decodes a record; nil if the bytes are damaged.
-    package init?(_ bytes: [UInt8]) {
-        guard bytes.count >= Self.magic.count + 4, bytes.starts(with: Self.magic),
-            bytes.integer(UInt32.self, at: bytes.count - 4) == CRC32C.checksum(bytes.dropLast(4)),
-            let record = try? bytes.dropFirst(Self.magic.count).dropLast(4).parsed({
-                reader throws(MalformedBytes) in try RestoreRecord(from: &reader)
-            })
-        else { return nil }
-        self = record
-    }
-
-    private init(from reader: inout ByteReader) throws(MalformedBytes) {
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
         fingerprint = [UInt8](try reader.lengthPrefixed())
         clusterID = try reader.integer()
         memberID = try reader.integer()
@@ -190,9 +175,7 @@ extension RestoreRecord {
     private static func member(from reader: inout ByteReader) throws(MalformedBytes) -> Member {
         var member = Member(
             id: try reader.integer(), name: try reader.string(),
-            urls: try reader.list(elementBytes: 4) { reader throws(MalformedBytes) in
-                try reader.string()
-            })
+            urls: try reader.strings())
         guard let presence = Presence(rawValue: try reader.integer()) else {
             throw MalformedBytes("unknown presence")
         }
@@ -212,33 +195,14 @@ extension RestoreRecord {
 // MARK: - Storage
 
 extension RestoreRecord {
-    private static let file = "restore"
-
     /// The record that applies to a directory with this identity, or with none yet.
     package static func load(
         from disk: inout some Disk, identity: DirectoryIdentity?
     ) throws(LogError) -> RestoreRecord? {
-        guard let bytes = try disk.contents(of: file) else { return nil }
-        guard let record = RestoreRecord(bytes) else {
-            throw .corrupt(file: file, offset: 0, reason: "its checksum doesn't match")
-        }
+        guard let record = try read(from: &disk) else { return nil }
         // Anything else was left by an interrupted restore.
         let applies = identity.map { $0.clusterID == record.clusterID } ?? record.isJoining
         return applies ? record : nil
-    }
-
-    /// Replaces the file atomically and durably.
-    package func save(to disk: inout some Disk) throws(LogError) {
-        let temporary = Self.file + ".tmp"
-        do throws(DiskError) {
-            try disk.remove(temporary)
-            try disk.write(temporary, offset: 0, bytes: encoded())
-            try disk.sync(temporary)
-            try disk.rename(temporary, to: Self.file)
-            try disk.syncDirectory()
-        } catch {
-            throw .disk(error)
-        }
     }
 
     /// The subdirectory that keeps the files of a side that has yielded. The data directory itself

@@ -9,7 +9,9 @@ struct LeadershipTransfers {
     private var wasTransferring = false
 
     /// Hands leadership to a member that the client names. As in etcd only the leader does.
-    mutating func accept(_ request: ClientRequest, _ node: inout NodeState) throws(RequestFailure) {
+    mutating func accept(
+        _ request: ClientRequest, _ node: inout NodeState, _ preference: inout LeaderPreference
+    ) throws(RequestFailure) {
         let target = try parse { () throws(WireError) -> UInt64 in
             var reader = WireReader(request.body[...])
             var target: UInt64 = 0
@@ -26,7 +28,15 @@ struct LeadershipTransfers {
         guard node.core.configuration.isVoter(target) else {
             throw RequestFailure(.badLeaderTransferee, detail: "it is no voter of this cluster")
         }
-        guard target != node.id else { return node.respond(request.id, []) }
+        guard target != node.id else {
+            preference.hold(term: node.core.term, node)
+            return node.respond(request.id, [])
+        }
+        // This precedes the order to campaign, on the same connection.
+        if node.announcesPlacement(to: target) {
+            let hold: [UInt8] = PeerCodec.encode(.leaderHold(node.core.term + 1))
+            node.effects.append(.sendPeer(to: target, frame: hold))
+        }
         node.core.step(.transferLeadership(to: target), now: node.now)
         moves.append((request.id, target))
     }

@@ -1,0 +1,84 @@
+/// The nested messages of `MemberDetails`.
+extension MemberDetails {
+    /// What a member knows about one of its peers.
+    public struct Peer: Equatable, Sendable {
+        /// The peer's member ID.
+        public var id: UInt64 = 0
+        /// The zone that it last announced; empty for none.
+        public var zone: String = ""
+        /// The leader priority that it last announced.
+        public var leaderPriority: UInt64?
+        /// The shortest of the last few round trips; nil until enough have been measured.
+        public var roundTripMicroseconds: UInt64?
+        /// Committed entries that its disk lacks. Only the leader reports this.
+        public var lagEntries: UInt64?
+        /// The age of the oldest of those entries.
+        public var lagMicroseconds: UInt64?
+
+        /// A peer of which nothing else is known.
+        public init(id: UInt64) { self.id = id }
+
+        init(decoding message: ArraySlice<UInt8>) throws(WireError) {
+            var reader: WireReader = WireReader(message)
+            while let tag = try reader.nextTag() {
+                switch tag.fieldNumber {
+                case 1: id = try reader.readUInt64(tag)
+                case 2: zone = try MemberDetails.text(&reader, tag)
+                case 3: leaderPriority = try reader.readUInt64(tag)
+                case 4: roundTripMicroseconds = try reader.readUInt64(tag)
+                case 5: lagEntries = try reader.readUInt64(tag)
+                case 6: lagMicroseconds = try reader.readUInt64(tag)
+                default: try reader.skip(tag)
+                }
+            }
+        }
+
+        func append(field: UInt32, to message: inout [UInt8]) {
+            var body: [UInt8] = []
+            WireWriter.appendUInt64(1, id, to: &body)
+            WireWriter.appendString(2, zone, to: &body)
+            let numbers: [UInt64?] = [
+                leaderPriority, roundTripMicroseconds, lagEntries, lagMicroseconds,
+            ]
+            for case (let field, let number?) in zip(UInt32(3)..., numbers) {
+                WireWriter.appendPresentUInt64(field, number, to: &body)
+            }
+            WireWriter.appendBytes(field, body[...], to: &message)
+        }
+    }
+
+    /// A member of a restore's source cluster that has not confirmed the fence.
+    public struct UnfencedMember: Equatable, Sendable {
+        /// Its name in the source cluster.
+        public var name: String = ""
+        /// Its first peer URL.
+        public var peerURL: String = ""
+        /// The outcome of the latest attempt.
+        public var reason: String = ""
+
+        /// Creates a report.
+        public init(name: String, peerURL: String, reason: String) {
+            (self.name, self.peerURL, self.reason) = (name, peerURL, reason)
+        }
+
+        init(decoding message: ArraySlice<UInt8>) throws(WireError) {
+            var reader: WireReader = WireReader(message)
+            while let tag = try reader.nextTag() {
+                switch tag.fieldNumber {
+                case 1: name = try MemberDetails.text(&reader, tag)
+                case 2: peerURL = try MemberDetails.text(&reader, tag)
+                case 3: reason = try MemberDetails.text(&reader, tag)
+                default: try reader.skip(tag)
+                }
+            }
+        }
+
+        func append(field: UInt32, to message: inout [UInt8]) {
+            var body: [UInt8] = []
+            for (field, text) in zip(UInt32(1)..., [name, peerURL, reason]) {
+                WireWriter.appendString(field, text, to: &body)
+            }
+            WireWriter.appendBytes(field, body[...], to: &message)
+        }
+    }
+}

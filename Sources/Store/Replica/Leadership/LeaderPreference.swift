@@ -1,0 +1,169 @@
+import RaftCore
+
+/// Leader priority: announces this member's placement, orders campaigns, and returns leadership to
+/// a preferred voter.
+///
+/// Priority never changes who may vote for whom. Leadership cannot flap, because it only moves to
+/// a strictly higher priority, only after the target has been healthy for a while, and ever more
+/// rarely after a failure. While all priorities are the default, this component has no timer.
+struct LeaderPreference {
+    /// How long a target must have been healthy and caught up.
+    static let settleElectionTimeouts: UInt64 = 3
+    /// The pause after a failed transfer. It doubles with each further failure.
+    static let firstBackoffElectionTimeouts: UInt64 = 5
+    static let maxBackoffElectionTimeouts: UInt64 = 60
+    private static let reviewsPerElectionTimeout: UInt64 = 4
+
+    /// A transfer that has not been seen to succeed.
+    private struct Attempt {
+        let backoff: Microseconds
+        let retryAt: Microseconds
+    }
+
+    private(set) var nextDeadline: Microseconds = .max
+    /// Set once the process is shutting down.
+    var isShuttingDown: Bool = false
+    private var announced: (canLead: Bool, time: Microseconds) = (false, 0)
+    private var lastReview: (time: Microseconds, commitIndexes: (LogIndex, LogIndex)) = (0, (0, 0))
+    private var healthySince: [MemberID: Microseconds] = [:]
+    /// Outlives this member's term, which a failed transfer may end.
+    private var attempts: [MemberID: Attempt] = [:]
+    /// The target of the latest attempt, until the next leader is known.
+    private var awaitedLeader: MemberID?
+    /// The term that an operator gave this member with MoveLeader.
+    private var hold: (term: Term, until: Microseconds) = (0, 0)
+
+    // MARK: - Events
+
+    mutating func peerConnected(_ peer: MemberID, _ node: inout NodeState) {
+        healthySince[peer] = nil
+        if node.announcesPlacement(to: peer) {
+            announce(to: peer, &node)
+        } else {
+            node.placements.announcements[peer] = nil  // It was downgraded.
+        }
+        peersChanged(&node)
+    }
+
+    mutating func receive(
+        _ placement: MemberPlacement, canLead: Bool, from peer: MemberID, _ node: inout NodeState
+    ) {
+        // It is repeated every election timeout, and one loss is tolerated.
+        node.placements.announcements[peer] = PeerPlacements.Announcement(
+            placement: placement, canLead: canLead,
+            validUntil: node.now + node.settings.raft.electionTimeoutMicroseconds * 5 / 2)
+        if !canLead { healthySince[peer] = nil }
+        peersChanged(&node)
+    }
+
+    mutating func leaderChanged(to leader: MemberID?, _ node: inout NodeState) {
+        healthySince = [:]
+        guard let leader else { return }
+        if leader == awaitedLeader { attempts[leader] = nil }
+        awaitedLeader = nil
+        peersChanged(&node)
+    }
+
+    mutating func peersChanged(_ node: inout NodeState) {
+        node.core.step(.campaignOrder(campaignOrder(node)), now: node.now)
+        if nextDeadline == .max, node.usesPriorities { nextDeadline = node.now }
+    }
+
+    /// Keeps leadership here for a while, if this member leads in `term`.
+    mutating func hold(term: Term, _ node: borrowing NodeState) {
+        hold = (term, node.now + node.settings.leaderHoldMicroseconds)
+    }
+
+    /// When the hold on this leader ends; nil if there is none.
+    func holdEnd(_ node: borrowing NodeState) -> Microseconds? {
+        guard node.core.isLeader else { return nil }
+        return hold.term == node.core.term && node.now < hold.until ? hold.until : nil
+    }
+
+    mutating func review(_ node: inout NodeState) {
+        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
+        nextDeadline =
+            node.usesPriorities ? node.now + timeout / Self.reviewsPerElectionTimeout : .max
+        if canLead(node) != announced.canLead || node.now >= announced.time + timeout {
+            announced = (canLead(node), node.now)
+            for peer in node.core.configuration.members where node.announcesPlacement(to: peer) {
+                announce(to: peer, &node)
+            }
+        }
+        peersChanged(&node)
+        // A process that was frozen knows nothing about its peers' health meanwhile.
+        if node.now > lastReview.time + timeout { healthySince = [:] }
+        node.placements.caughtUpIndex = lastReview.commitIndexes.0
+        lastReview = (node.now, (lastReview.commitIndexes.1, node.core.commitIndex))
+        if node.core.isLeader { transferIfDue(&node) }
+    }
+
+    // MARK: - Announcements and campaigns
+
+    private func canLead(_ node: borrowing NodeState) -> Bool {
+        let voters: Configuration = node.core.configuration
+        let reachable: Int = voters.voters.count {
+            $0 == node.id || node.connectedPeers.contains($0)
+        }
+        return reachable >= voters.quorumSize && !node.log.isShortOfRoom && !isShuttingDown
+            && !node.store.isInDoubt(node.id)
+    }
+
+    private func announce(to peer: MemberID, _ node: inout NodeState) {
+        let message: PeerMessage = .placement(node.settings.placement, canLead: canLead(node))
+        node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(message)))
+    }
+
+    /// This member's place among those who would campaign if the leader failed.
+    private func campaignOrder(_ node: borrowing NodeState) -> Raft.CampaignOrder {
+        let rivals: [UInt8] = node.core.configuration.voters.filter {
+            $0 != node.core.leader && node.connectedPeers.contains($0)
+                && node.placements.canLead($0, now: node.now) != false
+        }.map(node.placements.priority)
+        if rivals.allSatisfy({ $0 == node.leaderPriority }) { return .equal }
+        let isUnfit: Bool = node.log.isShortOfRoom || node.store.isInDoubt(node.id)
+        return isUnfit || rivals.contains { $0 > node.leaderPriority } ? .deferred : .first
+    }
+
+    // MARK: - Transfers
+
+    private mutating func transferIfDue(_ node: inout NodeState) {
+        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
+        let preferred: [MemberID] = node.eligibleSuccessors.filter {
+            node.placements.priority(of: $0) > node.leaderPriority
+                && node.placements.canLead($0, now: node.now) == true
+        }
+        healthySince = Dictionary(
+            uniqueKeysWithValues: preferred.map { ($0, healthySince[$0] ?? node.now) })
+        guard !node.core.isTransferring, holdEnd(node) == nil else { return }
+        let open: [MemberID] = preferred.filter { node.now >= attempts[$0]?.retryAt ?? 0 }
+        // Waiting for the highest priority saves a second transfer.
+        let highest: UInt8? = open.first.map(node.placements.priority)
+        let target: MemberID? = open.first {
+            node.placements.priority(of: $0) == highest
+                && node.now >= healthySince[$0]! + Self.settleElectionTimeouts * timeout
+        }
+        guard let target else { return }
+        let backoff: Microseconds =
+            attempts[target].map { min(2 * $0.backoff, Self.maxBackoffElectionTimeouts * timeout) }
+            ?? Self.firstBackoffElectionTimeouts * timeout
+        attempts[target] = Attempt(backoff: backoff, retryAt: node.now + backoff)
+        awaitedLeader = target
+        node.effects.append(.transferringToPreferred(target))
+        node.core.step(.transferLeadership(to: target), now: node.now)
+    }
+}
+
+extension NodeState {
+    fileprivate var usesPriorities: Bool {
+        leaderPriority != MemberPlacement.defaultPriority
+            || core.configuration.members.contains {
+                placements.priority(of: $0) != MemberPlacement.defaultPriority
+            }
+    }
+
+    /// Whether the peer understands `placement` and `leaderHold`.
+    func announcesPlacement(to peer: MemberID) -> Bool {
+        peerProfiles[peer]?.abilities.contains(.knowsPlacement) == true
+    }
+}
