@@ -1,6 +1,7 @@
 /// The name of a failure domain, such as a data center. The syntax is that of a Kubernetes label
 /// value, so that a node's `topology.kubernetes.io/zone` is always valid.
 public enum ZoneName {
+    /// The longest name.
     public static let maxBytes: Int = 63
 
     /// The syntax, for error messages.
@@ -8,6 +9,7 @@ public enum ZoneName {
         "use 1 to \(maxBytes) ASCII letters, digits, '-', '_' or '.', beginning and ending with a "
         + "letter or digit, such as eu-west-1a"
 
+    /// Whether the name has this syntax.
     public static func isValid(_ name: String) -> Bool {
         func isAlphanumeric(_ byte: UInt8) -> Bool {
             switch Unicode.Scalar(byte) {

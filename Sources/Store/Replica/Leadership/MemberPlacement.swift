@@ -3,14 +3,17 @@ import RaftCore
 /// Where a member runs, and how much it is preferred as the leader. Each member takes this from
 /// its own settings and announces it to its peers; it is not replicated state.
 public struct MemberPlacement: Equatable, Sendable {
+    /// The valid priorities.
     public static let priorities: ClosedRange<UInt8> = 0...100
     /// Also the priority of a member that announces none.
     public static let defaultPriority: UInt8 = 50
 
     /// Empty if none is configured.
     public var zone: String
+    /// Higher is preferred.
     public var leaderPriority: UInt8
 
+    /// Creates a placement.
     public init(zone: String = "", leaderPriority: UInt8 = defaultPriority) {
         self.zone = zone
         self.leaderPriority = leaderPriority
