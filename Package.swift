@@ -329,8 +329,8 @@ let package = Package(
         tests(
             "Tests/kvctlTests",
             [
-                "ArgumentParser", "ClientCommand", "FileAccess", "JSONCoding", "KVClient",
-                "LineDiff", "Settings", "kvctl",
+                "ArgumentParser", "ClientCommand", "EtcdWire", "FileAccess", "JSONCoding",
+                "KVClient", "LineDiff", "Settings", "kvctl",
             ]),
     ],
     swiftLanguageModes: [.v6]

@@ -75,7 +75,8 @@ struct OldCopyTests {
         try cluster.start(0, reaching: [1])
         cluster.run(microseconds: 200_000)
         #expect(cluster.nodes[0].stopped == nil)
-        #expect(frames(of: 0, cluster) == sent)
+        // Its zone and priority, which promise nothing.
+        #expect(frames(of: 0, cluster) == sent + 1)
         cluster.connect(0, 2)
         #expect(isOutdated(cluster.nodes[0].stopped))
     }

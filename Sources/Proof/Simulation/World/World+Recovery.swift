@@ -1,4 +1,5 @@
 import EtcdWire
+import KVCore
 import RaftCore
 import Replica
 
@@ -86,7 +87,8 @@ extension World {
         healed = chooseMajority()
         recovery = RecoveryWatch(
             start: now,
-            deadline: now + span + slack + 200_000 + catchUpMicroseconds + verdictMicroseconds)
+            deadline: now + span + slack + 200_000 + catchUpMicroseconds + verdictMicroseconds
+                + firstWriteMicroseconds)
         tell("the world is healed for \(healed.map { "n\($0 + 1)" }); the rest stays broken")
         network.healAll()
         network.calmDown()
@@ -105,6 +107,15 @@ extension World {
         guard scenario.disk.fillsEveryMicroseconds > 0 else { return 0 }
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         return 2 * scenario.settings.roomLookMicroseconds + timeout * UInt64(members.count)
+    }
+
+    /// A cluster's first write waits for a cluster version, which cannot rise while a member is down.
+    private var firstWriteMicroseconds: Microseconds {
+        let isNew: Bool = healed.contains { position in
+            guard let status = members[position].process?.replica.status else { return false }
+            return status.revision == 1 && status.rulesVersion == ClusterRules.firstVersion
+        }
+        return isNew ? scenario.settings.requestTimeoutMicroseconds / 2 : 0
     }
 
     /// What it takes until all know who is wrong, where nobody serves until then.
