@@ -1,4 +1,5 @@
 import Logging
+import NIOCore
 import Replica
 import Settings
 import Synchronization
@@ -18,6 +19,10 @@ final class AuditLog {
 
     /// Bytes of lines that wait for the file; further ones are left out.
     private static let maxWaitingBytes = 32 << 20
+    /// Lines gather up to this size or age. Waking the thread for each turn of the loop would cost
+    /// more than formatting them.
+    private static let batchBytes: Int = 64 << 10
+    private static let batchDelay: TimeAmount = .milliseconds(10)
     private static let usualLineBytes: Int = 200
     /// The longest line is shorter.
     private static let endBytes = 1 << 20
@@ -56,8 +61,11 @@ final class AuditLog {
         $0.file.close()
     }
     private var hasThread = false
+    private let loop: any EventLoop
+    private var isFlushScheduled: Bool = false
 
-    init(_ settings: Settings, clusterID: UInt64, logger: Logger) {
+    init(_ settings: Settings, clusterID: UInt64, loop: any EventLoop, logger: Logger) {
+        self.loop = loop
         self.settings = settings
         cluster = String(clusterID, radix: 16)
         formatter = AuditFormatter(cluster: cluster)
@@ -71,8 +79,7 @@ final class AuditLog {
         }
         var batch = takeBatch()
         if batch.lines.isEmpty {
-            batch.bytes.reserveCapacity(entries.count * Self.usualLineBytes)
-            batch.lines.reserveCapacity(entries.count)
+            batch.bytes.reserveCapacity(Self.batchBytes + entries.count * Self.usualLineBytes)
         }
         for entry in entries {
             batch.lines.append((entry.index, batch.bytes.count))
@@ -86,8 +93,21 @@ final class AuditLog {
         return batch
     }
 
+    /// To be called after each turn of the loop.
+    func flushIfDue() {
+        guard !batch.lines.isEmpty else { return }
+        guard batch.bytes.count < Self.batchBytes else { return flush() }
+        guard !isFlushScheduled else { return }
+        isFlushScheduled = true
+        let guarded: NIOLoopBound<AuditLog> = NIOLoopBound(self, eventLoop: loop)
+        loop.scheduleTask(in: Self.batchDelay) {
+            guarded.value.isFlushScheduled = false
+            guarded.value.flush()
+        }
+    }
+
     /// Hands the lines that were added to the thread.
-    func flush() {
+    private func flush() {
         guard !batch.lines.isEmpty else { return }
         let batch = takeBatch()
         let byteCount = batch.bytes.count
@@ -112,9 +132,12 @@ final class AuditLog {
         }
     }
 
-    /// Lets the thread end when all lines are written.
-    func close() {
-        if hasThread { thread.close() }
+    /// Lets the thread end when all lines are written, and then calls `done` on any thread.
+    func close(done: @escaping @Sendable () -> Void) {
+        flush()
+        guard hasThread else { return done() }
+        thread.submit { _ in done() }
+        thread.close()
     }
 
     private static func write(

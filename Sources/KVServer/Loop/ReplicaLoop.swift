@@ -364,7 +364,7 @@ final class ReplicaLoop: @unchecked Sendable {
             diskOperations.removeAll(keepingCapacity: true)
         }
         outlets?.turnEnded()
-        audit?.flush()
+        audit?.flushIfDue()
         logWriter.noteTimeAhead()
     }
 

@@ -29,6 +29,9 @@ final class Node: @unchecked Sendable {
     private var foundingDoubt: FoundingDoubt?
     private var isStopping = false
 
+    /// How long a stopping member waits for its last audit lines to be written.
+    private static let auditCloseLimit: TimeAmount = .seconds(1)
+
     /// How far work on whole snapshots and large ranges stands back behind what clients wait for.
     static let bulkNiceness: Int32 = 10
 
@@ -49,7 +52,7 @@ final class Node: @unchecked Sendable {
         var generator = SystemRandomNumberGenerator()
         let identity = recovered.identity
         audit = configuration.audit.map {
-            AuditLog($0, clusterID: identity.clusterID, logger: logger)
+            AuditLog($0, clusterID: identity.clusterID, loop: loop, logger: logger)
         }
         peers = PeerNetwork(
             identity: identity, incarnation: boot, settings: configuration.replica, loop: loop,
@@ -187,8 +190,9 @@ final class Node: @unchecked Sendable {
         logWriter.close()
         backgroundDisk.close()
         snapshotDisk.close()
-        audit?.close()
         logger.info("stopped")
-        exit.set(0)
+        guard let audit else { return exit.set(0) }
+        audit.close { [exit] in exit.set(0) }
+        loop.scheduleTask(in: Self.auditCloseLimit) { [exit] in exit.set(0) }
     }
 }
