@@ -1,13 +1,14 @@
 """Measures how long large operations hold the event loop; Benchmarks/stalls.sh runs it."""
 
 import base64
+import contextlib
 import json
 import subprocess
 import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import lone_member
 
@@ -39,6 +40,17 @@ class Member:
 
     def call(self, path: str, body: dict[str, object]) -> None:
         urllib.request.urlopen(f"http://{self.endpoint}/v3/{path}", json.dumps(body).encode(), 60).read()
+
+    @contextlib.contextmanager
+    def watch_all(self, revision: int) -> Iterator[None]:
+        command = [f"{self.programs}/kvctl", "--endpoints", self.endpoint, "watch", "--prefix", "bench/",
+                   "--rev", str(revision)]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as watcher:
+            try:
+                time.sleep(1)
+                yield
+            finally:
+                watcher.kill()
 
     def measure(self, title: str, operation: Callable[[], object]) -> None:
         """A serializable read waits for nothing but the loop."""
@@ -83,6 +95,12 @@ def run(member: Member) -> None:
     finally:
         watchers.kill()
         watchers.wait()
+    member.load(*fill)
+    revision = json.loads(member.load("status"))["revision"]
+    with member.watch_all(revision + 1):
+        member.measure("Delete all keys, with one watcher of all", lambda: member.call("kv/deleterange", everything))
+    with contextlib.ExitStack() as stack:
+        member.measure("Catch up on that deletion", lambda: stack.enter_context(member.watch_all(revision + 1)))
 
 
 if __name__ == "__main__":

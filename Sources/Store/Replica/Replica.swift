@@ -230,5 +230,6 @@ public struct Replica: ~Copyable {
         replicator.writeMarkerIfIdle(&node)
         writes.compactor.trimHistory(&node)
         watches.notifyProgress(node)
+        watches.sweepClosedStreams()
     }
 }

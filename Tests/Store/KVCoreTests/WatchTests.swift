@@ -62,6 +62,26 @@ struct WatchRequestTests {
         #expect(watching.hub.watcherCount == 1)
     }
 
+    @Test("a closed stream is freed in steps, and gets nothing meanwhile")
+    func sweep() {
+        let watching = Watching()
+        for _ in 0..<2 * watching.hub.portions.sweptWatchers { watching.watch("a") }
+        watching.watch("a", start: 1)
+        watching.watch("a", stream: 2)
+        _ = watching.take()
+        watching.hub.closeStream(1)
+        var steps = 0
+        while watching.hub.needsSweep {
+            steps += 1
+            watching.hub.sweep()
+            watching.put("a")
+            watching.catchUp()
+            #expect(watching.take() == ["2/0@\(steps + 1) +a=v#\(steps + 1)"])
+        }
+        #expect(steps == 3)
+        #expect(watching.hub.watcherCount == 1)
+    }
+
     @Test("progress is answered when every watcher of the stream is synced, dropped otherwise")
     func progress() {
         let watching = Watching()

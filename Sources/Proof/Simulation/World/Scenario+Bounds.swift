@@ -22,6 +22,7 @@ extension Scenario {
         if random.chance(100) { maxSortedKeys = random.draw(1...12) }
         if random.chance(500) { settings.portions.inlineKeys = random.draw(0...6) }
         settings.portions.watches.preparedChanges = random.draw(1...4)
+        settings.portions.watches.sweptWatchers = settings.portions.watches.preparedChanges
     }
 
     private mutating func drawPortions(_ random: inout RandomStream) {

@@ -25,6 +25,8 @@ public struct WatchPortions: Equatable, Sendable {
     public var changes = 16_384
     /// Changes of a fork that one `prepare` matches with the watchers, at most.
     public var preparedChanges = 16_384
+    /// Watchers of closed streams that one `sweep` frees, at most.
+    public var sweptWatchers: Int = 2_048
     /// Bytes of events one watcher gets in a row while it catches up, unless one revision has more.
     public var rowBytes = 128 << 10
     /// Bytes of published events that one stream gets between two calls of `deliveriesTaken`, over

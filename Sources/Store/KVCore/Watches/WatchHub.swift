@@ -17,6 +17,9 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// Whether watchers wait for `catchUp`.
     public var needsCatchUp: Bool { queueStart < queue.count }
 
+    /// Whether closed streams wait for `sweep`.
+    public var needsSweep: Bool { !closedStreams.isEmpty }
+
     /// The newest revision published.
     public private(set) var revision: Int64
     /// Watches of all streams.
@@ -25,6 +28,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     public let portions: WatchPortions
 
     private var streams: [UInt64: WatchStream] = [:]
+    /// Closed streams whose watchers `sweep` has yet to remove. They are paused for good.
+    private var closedStreams: [WatchStream] = []
     private var index = WatchIndex()
     private var queue: [Watcher] = []
     private var queueStart = 0
@@ -85,7 +90,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
             next: request.startRevision == 0 ? revision + 1 : request.startRevision)
         watcher.stagedValues = stagedValues
         deliver(.created, to: watcher, into: &deliveries)
-        state.watchers[id] = watcher
+        state.add(watcher)
         state.unsyncedCount += 1
         watcherCount += 1
         if watcher.nextRevision < store.compactedRevision {
@@ -142,10 +147,24 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         remove(watcher)
     }
 
-    /// Forgets a stream and all its watches.
+    /// Ends a stream and all its watches, in constant time; `sweep` frees them later.
     public mutating func closeStream(_ stream: UInt64) {
-        for watcher in watchers(of: stream) { remove(watcher) }
-        streams[stream] = nil
+        guard let state = streams.removeValue(forKey: stream) else { return }
+        state.isPaused = true
+        watcherCount -= state.ordered.count
+        closedStreams.append(state)
+    }
+
+    /// Frees a bounded number of the watchers of closed streams.
+    public mutating func sweep() {
+        for _ in 0..<portions.sweptWatchers {
+            guard let stream = closedStreams.last else { return }
+            if let watcher = stream.ordered.last {
+                detach(watcher)
+            } else {
+                closedStreams.removeLast()
+            }
+        }
     }
 
     /// Answers a progress request if every watcher of the stream is synced; drops it otherwise, as
@@ -322,8 +341,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     // MARK: States of a watcher
 
     private func watchers(of stream: UInt64) -> [Watcher] {
-        // Sorted: the order reaches the deliveries.
-        (streams[stream]?.watchers.values.map { $0 } ?? []).sorted { $0.id < $1.id }
+        streams[stream]?.ordered ?? []
     }
 
     private mutating func synchronize(_ watcher: Watcher) {
@@ -360,14 +378,18 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     }
 
     private mutating func remove(_ watcher: Watcher) {
+        detach(watcher)
+        watcherCount -= 1
+    }
+
+    private mutating func detach(_ watcher: Watcher) {
         watcher.isCanceled = true
         if watcher.isSynced {
             index.remove(watcher)
         } else {
             watcher.stream.unsyncedCount -= 1
         }
-        watcher.stream.watchers[watcher.id] = nil
-        watcherCount -= 1
+        watcher.stream.remove(watcher)
     }
 
     private mutating func cancel(

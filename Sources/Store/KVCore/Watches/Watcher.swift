@@ -29,6 +29,8 @@ final class Watcher {
     var wasServed = false
     /// The place in its group of the index.
     var slot = 0
+    /// The place in its stream's `ordered`.
+    var streamSlot: Int = 0
     /// The matching events of the revision being published.
     var batch: [[UInt8]] = []
 
@@ -58,7 +60,9 @@ final class Watcher {
 /// up for each event.
 final class WatchStream {
     let id: UInt64
-    var watchers: [Int64: Watcher] = [:]
+    private(set) var watchers: [Int64: Watcher] = [:]
+    /// The same watchers, in an order that depends only on the calls.
+    private(set) var ordered: [Watcher] = []
     var nextID: Int64 = 0
     var isPaused = false
     var unsyncedCount = 0
@@ -66,6 +70,19 @@ final class WatchStream {
     private var published = (turn: 0, bytes: 0)
 
     init(id: UInt64) { self.id = id }
+
+    func add(_ watcher: Watcher) {
+        watchers[watcher.id] = watcher
+        watcher.streamSlot = ordered.count
+        ordered.append(watcher)
+    }
+
+    func remove(_ watcher: Watcher) {
+        watchers[watcher.id] = nil
+        ordered.swapAt(watcher.streamSlot, ordered.count - 1)
+        ordered[watcher.streamSlot].streamSlot = watcher.streamSlot
+        ordered.removeLast()
+    }
 
     func publishedBytes(inTurn turn: Int) -> Int { published.turn == turn ? published.bytes : 0 }
 

@@ -22,7 +22,7 @@ struct WatchManager: ~Copyable {
     var watcherCount: Int { hub.watcherCount }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        watchersAreBehind
+        watchersAreBehind || hub.needsSweep
             ? min(progressDeadline, node.now + Replica.backgroundStepMicroseconds)
             : progressDeadline
     }
@@ -40,6 +40,9 @@ struct WatchManager: ~Copyable {
         hub.closeStream(stream)
         heldWatchMessages[stream] = nil
     }
+
+    /// Runs on the timer rather than on each close, because a connection closes many streams at once.
+    mutating func sweepClosedStreams() { hub.sweep() }
 
     mutating func failAll(_ error: EtcdError, _ node: inout NodeState) {
         // Also those whose first watch waits for an answer.
