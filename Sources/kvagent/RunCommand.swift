@@ -37,6 +37,14 @@ struct RunCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            "Zone to register this node's instances in, such as eu-west-1a.", valueName: "name"))
+    var zone: String?
+
+    @Flag(help: "Prefer instances in --zone for DNS and TCP proxies, and fall back to the others.")
+    var preferZone: Bool = false
+
+    @Option(
+        help: ArgumentHelp(
             "Configuration directory containing services/, templates/ and ports/.",
             valueName: "directory"))
     var config = "/etc/kvagent"
@@ -132,6 +140,18 @@ struct RunCommand: AsyncParsableCommand {
         }
     }
 
+    private func ownZone() throws(CommandFailure) -> ZonePreference? {
+        guard let zone else {
+            guard preferZone else { return nil }
+            throw .usage("--prefer-zone needs this node's zone; add --zone NAME")
+        }
+        do throws(ZonePreference.InvalidZone) {
+            return try ZonePreference(zone)
+        } catch {
+            throw .usage("--zone: \(error)")
+        }
+    }
+
     private func settings(_ client: KVClient) throws -> AgentSettings {
         let node = node ?? HostName.current
         if let fault = InstanceKeys.fault(inName: node) {
@@ -147,6 +167,8 @@ struct RunCommand: AsyncParsableCommand {
         var machine = ServiceDefinition.Machine(
             node: node, address: address ?? OwnAddress.find(toward: client.endpoints))
         machine.datacenter = datacenter.lowercased()
+        machine.zone = try ownZone()
+        machine.prefersZone = preferZone
         var settings = AgentSettings(machine: machine, stateFolder: state ?? StateFolder.usual)
         settings.serviceFolders = [config + "/services"]
         settings.templateFolders = [config + "/templates"] + templates

@@ -55,7 +55,7 @@ package actor Agent {
         let templates = TemplateEngine(
             client, on: machine, labels: settings.labels, stateFolder: settings.stateFolder,
             log: log)
-        let ports = PortKeeper(on: eventLoops, log: log)
+        let ports = PortKeeper(machine, on: eventLoops, log: log)
         self.registrar = registrar
         self.monitor = monitor
         self.templates = templates

@@ -5,6 +5,9 @@ extension AgentStatus {
     package var text: String {
         let now = ContinuousClock.now
         var lines = ["\(machine.node) at \(machine.address)"]
+        if let zone = machine.zone?.zone {
+            lines.append("zone       \(zone)" + (machine.prefersZone ? ", preferred" : ""))
+        }
         lines.append("store      " + (trouble.map { "not reachable: \($0)" } ?? "reachable"))
         for (place, health) in services {
             let instance = health.instance(on: machine, at: now)

@@ -50,6 +50,8 @@ package struct AgentStatus: Sendable {
                     })
             ),
             ("faults", .array(faults.map { .string("\($0)") })),
+            ("zone", .string(machine.zone?.zone ?? "")),
+            ("prefersZone", .bool(machine.prefersZone)),
         ])
     }
 

@@ -12,6 +12,7 @@ package struct InstanceRecord {
     private var weight = 1
     private var warningWeight: Int?
     private var node = ""
+    private var zone: String = ""
     private var checks: [ServiceInstance.Check] = []
     private var nodeAddress = ""
     private var usesNodeAddress = false
@@ -32,6 +33,7 @@ package struct InstanceRecord {
             members.append(("warningWeight", .integer(Int64(instance.warningWeight))))
         }
         if !instance.node.isEmpty { members.append(("node", .string(instance.node))) }
+        if !instance.zone.isEmpty { members.append(("zone", .string(instance.zone))) }
         if !instance.tags.isEmpty {
             members.append(("tags", .array(instance.tags.map { .string($0) })))
         }
@@ -103,6 +105,7 @@ package struct InstanceRecord {
         instance.weight = weight
         instance.warningWeight = warningWeight ?? weight
         instance.node = node
+        instance.zone = zone
         instance.checks = checks
         instance.nodeAddress = nodeAddress
         instance.usesNodeAddress = usesNodeAddress
@@ -124,6 +127,7 @@ package struct InstanceRecord {
             case "weight": weight = try reader.count(upTo: Int(Int32.max))
             case "warningweight": warningWeight = try reader.count(upTo: Int(Int32.max))
             case "node": node = try reader.text()
+            case "zone": zone = try reader.textOrEmpty()
             case "nodeaddress": nodeAddress = try reader.textOrEmpty()
             case "localid": localID = try reader.textOrEmpty()
             case "usesnodeaddress": usesNodeAddress = try reader.readBool()

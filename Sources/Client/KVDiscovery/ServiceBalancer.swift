@@ -40,6 +40,17 @@ public final class ServiceBalancer: Sendable {
         pool = Mutex(ServicePool(strategy))
     }
 
+    /// A balancer that calls other zones only when no instance in the preferred one works.
+    public convenience init(
+        _ service: String, _ client: KVClient, preferring preference: ZonePreference?,
+        strategy: PickStrategy = .roundRobin, keys: InstanceKeys = InstanceKeys(),
+        copyPath: String? = nil, retries: Retries = Retries()
+    ) {
+        self.init(
+            service, client, strategy: strategy, keys: keys, copyPath: copyPath, retries: retries)
+        pool.withLock { $0.zonePreference = preference }
+    }
+
     /// Follows the service's instances until the task is cancelled.
     public func run() async throws {
         for try await instances in instances { pool.withLock { $0.update(instances) } }

@@ -83,6 +83,8 @@ public struct ServiceInstance: Hashable, Sendable {
     public var warningWeight = 1
     /// The machine that it runs on, if somebody said.
     public var node = ""
+    /// The failure domain that it runs in, such as a data center; empty if unknown.
+    public var zone: String = ""
     /// The results that its status comes from.
     public var checks: [Check] = []
     /// The address of the node, which can differ from `host`; empty if unknown.

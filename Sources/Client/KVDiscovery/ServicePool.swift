@@ -33,6 +33,9 @@ public struct ServicePool: Sendable {
 
     /// How an instance is chosen.
     public var strategy: PickStrategy
+    /// Other zones are used only while every instance in this one is out of service, has weight 0,
+    /// has an open breaker or was just tried. Nil treats all zones alike.
+    public var zonePreference: ZonePreference?
     private let limits: Breaker.Limits
     private var members: [Member] = []
     private var choices = 0
@@ -82,8 +85,11 @@ public struct ServicePool: Sendable {
         key: String = "", without tried: Set<String> = [], at now: ContinuousClock.Instant = .now
     ) -> ServiceInstance? {
         var candidates = members.indices.filter { !tried.contains(members[$0].instance.id) }
+        let preference: ZonePreference? = zonePreference
+        // The zone comes last: a working remote instance is better than a failing local one.
         for isWanted in [
             { $0.weight > 0 }, { $0.breaker.admits(at: now) },
+            { preference?.prefers($0.instance) ?? true },
         ] as [(Member) -> Bool] {
             let wanted = candidates.filter { isWanted(members[$0]) }
             if !wanted.isEmpty { candidates = wanted }

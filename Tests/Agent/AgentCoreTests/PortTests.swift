@@ -44,7 +44,8 @@ import Testing
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let gate = DispatchSemaphore(value: 0)
         loops.next().execute { gate.wait() }
-        let keeper = PortKeeper(on: loops, log: Logger(label: "test"))
+        let keeper = PortKeeper(
+            .init(node: "n1", address: "127.0.0.1"), on: loops, log: Logger(label: "test"))
         let opening = Task { await keeper.replace([PortDefinition(service: "web", port: 0)]) }
         let deadline = ContinuousClock.now + .seconds(5)
         while await keeper.status.isEmpty, .now < deadline { await Task.yield() }

@@ -201,6 +201,15 @@ struct GuideExamples: Sendable {
         print(response)
     }
 
+    func balanceInZone(_ client: KVClient) async throws -> String {
+        // [zone]
+        let web = ServiceBalancer("web", client, preferring: try ZonePreference("city-a"))
+        // [end]
+        let following: Task<Void, any Error> = Task { try await web.run() }
+        defer { following.cancel() }
+        return try await web.withInstance { $0.address }
+    }
+
     func lock(_ client: KVClient, _ report: @escaping @Sendable () async -> Data)
         async throws
     {

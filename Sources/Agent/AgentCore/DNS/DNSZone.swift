@@ -148,15 +148,28 @@ package struct DNSZone: Sendable {
 
     private func answer(_ instances: [ServiceInstance], _ kind: DNSQuestion.Kind?) -> DNSAnswer? {
         guard !instances.isEmpty else { return nil }
-        guard kind == .srv else { return answer(hosts: instances.map(\.host), kind) }
+        let preference: ZonePreference? = machine.prefersZone ? machine.zone : nil
+        let preferred: [ServiceInstance] = preference?.select(from: instances) ?? instances
+        guard kind == .srv else {
+            let local: DNSAnswer = answer(hosts: preferred.map(\.host), kind)
+            // The preferred instances may lack an address of the requested family.
+            return local.records.isEmpty ? answer(hosts: instances.map(\.host), kind) : local
+        }
+        // SRV clients fall back to the next priority by themselves (RFC 2782). Preferred instances
+        // come first, so that a truncated response keeps them.
+        let others: [ServiceInstance] =
+            preferred.count == instances.count
+            ? [] : instances.filter { preference?.prefers($0) == false }
+        let ranked: [(priority: UInt16, instance: ServiceInstance)] =
+            preferred.shuffled().map { (1, $0) } + others.shuffled().map { (2, $0) }
         var records: [DNSRecord] = []
         var additions: [DNSRecord] = []
-        for instance in instances.shuffled() {
+        for (priority, instance) in ranked {
             let address: [UInt8]? = IPAddress(instance.host)?.bytes
             let addressName: [String]? = address.map { [DNSName.hex($0), "addr"] + domain }
             guard let target = addressName ?? DNSName.labels(instance.host) else { continue }
             let server: DNSRecord.Content = .server(
-                priority: 1, weight: UInt16(clamping: instance.currentWeight),
+                priority: priority, weight: UInt16(clamping: instance.currentWeight),
                 port: UInt16(clamping: instance.port), target: target)
             records.append(DNSRecord(server, seconds: seconds))
             if let address {

@@ -13,6 +13,8 @@ package struct PortDefinition: Described {
     package var port: Int
     /// How an instance is chosen.
     package var strategy = PickStrategy.roundRobin
+    /// Whether instances in the agent's zone are preferred; nil follows `--prefer-zone`.
+    package var prefersZone: Bool?
     /// Connections at a time; more are turned away at once.
     package var maxConnections = 10_000
     /// New connections a second; nil for any number.
@@ -57,6 +59,7 @@ package struct PortDefinition: Described {
             }
             self.strategy = strategy
         }
+        prefersZone = try object.truth("prefer_zone")
         maxConnections = try object.number("max_connections", 1...1_000_000) ?? maxConnections
         maxNewPerSecond = try object.number("max_new_per_second", 1...1_000_000)
         if let timeout = try object.duration("connect_timeout"), timeout > .zero {

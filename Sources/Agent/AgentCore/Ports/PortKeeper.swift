@@ -10,13 +10,17 @@ package actor PortKeeper {
         var trouble: String?
     }
 
+    private let machine: ServiceDefinition.Machine
     private let eventLoops: any EventLoopGroup
     private let log: Logger
     private var ports: [Int: Open] = [:]
     private var directory: ServiceDirectory?
 
     /// A keeper without ports.
-    package init(on eventLoops: any EventLoopGroup, log: Logger) {
+    package init(
+        _ machine: ServiceDefinition.Machine, on eventLoops: any EventLoopGroup, log: Logger
+    ) {
+        self.machine = machine
         self.eventLoops = eventLoops
         self.log = log
     }
@@ -28,7 +32,7 @@ package actor PortKeeper {
             ports[number] = nil
         }
         for definition in definitions where ports[definition.port] == nil {
-            let port = ServicePort(definition, log: log)
+            let port = ServicePort(definition, preferring: preference(of: definition), log: log)
             if let directory { port.update(directory.instances(matching: definition.service)) }
             var open = Open(port: port)
             // Registered before binding suspends, so that `heard` reaches it meanwhile.
@@ -43,6 +47,16 @@ package actor PortKeeper {
             }
             ports[definition.port] = open
         }
+    }
+
+    private func preference(of definition: PortDefinition) -> ZonePreference? {
+        guard definition.prefersZone ?? machine.prefersZone else { return nil }
+        if machine.zone == nil {
+            log.warning(
+                "prefer_zone has no effect, because the agent has no zone; start it with --zone",
+                metadata: ["port": "\(definition.port)"])
+        }
+        return machine.zone
     }
 
     /// The services look like this now.

@@ -21,13 +21,13 @@ package final class ServicePort: Sendable {
     private let log: Logger
 
     /// A port that doesn't listen yet.
-    package init(_ definition: PortDefinition, log: Logger) {
+    package init(_ definition: PortDefinition, preferring preference: ZonePreference?, log: Logger)
+    {
         self.definition = definition
         self.log = log
-        state = Mutex(
-            State(
-                pool: ServicePool(definition.strategy),
-                budget: ConnectionBudget(definition, at: .now)))
+        var pool: ServicePool = ServicePool(definition.strategy)
+        pool.zonePreference = preference
+        state = Mutex(State(pool: pool, budget: ConnectionBudget(definition, at: .now)))
     }
 
     /// Takes the port.

@@ -104,14 +104,15 @@ struct AgentAnswers: Sendable {
     }
 
     private static func json(_ instance: ServiceInstance) -> JSON {
-        .object([
-            ("id", .string(instance.id)), ("address", .string(instance.address)),
-            ("host", .string(instance.host)), ("port", .integer(Int64(instance.port))),
-            ("status", .string(instance.status.rawValue)), ("node", .string(instance.node)),
-            ("tags", .array(instance.tags.map(JSON.string))),
-            ("meta", .strings(instance.metadata)),
-            ("weight", .integer(Int64(instance.currentWeight))),
-        ])
+        .object(
+            [
+                ("id", .string(instance.id)), ("address", .string(instance.address)),
+                ("host", .string(instance.host)), ("port", .integer(Int64(instance.port))),
+                ("status", .string(instance.status.rawValue)), ("node", .string(instance.node)),
+                ("tags", .array(instance.tags.map(JSON.string))),
+                ("meta", .strings(instance.metadata)),
+                ("weight", .integer(Int64(instance.currentWeight))),
+            ] + (instance.zone.isEmpty ? [] : [("zone", .string(instance.zone))]))
     }
 
     /// What Prometheus' `http_sd_configs` read. Sick instances are scraped as well: that is when it matters.
@@ -129,6 +130,7 @@ struct AgentAnswers: Sendable {
                 "__meta_martlet_tags": instance.tags.isEmpty
                     ? "" : ",\(instance.tags.joined(separator: ",")),",
             ]
+            if !instance.zone.isEmpty { labels["__meta_martlet_zone"] = instance.zone }
             for (key, value) in instance.metadata {
                 let label = key.map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0 : "_" }
                 labels["__meta_martlet_meta_\(String(label))"] = value

@@ -21,6 +21,7 @@ extension ServiceDefinition {
         }
         if statesChecks { merged.checks = checks }
         if states("address") { merged.address = address }
+        if states("zone") { merged.zone = zone }
         if states("tags") { merged.tags = tags }
         if states("meta") { merged.metadata = metadata }
         if states("weights") { (merged.weight, merged.warningWeight) = (weight, warningWeight) }

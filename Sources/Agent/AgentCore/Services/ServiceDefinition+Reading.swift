@@ -1,4 +1,5 @@
 import KVDiscovery
+import Settings
 
 extension ServiceDefinition {
     /// Each check is a task of its own, and a program or connection while it runs.
@@ -27,6 +28,12 @@ extension ServiceDefinition {
         localID = id ?? name
         address = try object.text("address").flatMap { $0.isEmpty ? nil : $0 }
         port = try object.number("port", 0...65_535) ?? 0
+        zone = try object.text("zone").flatMap { $0.isEmpty ? nil : $0 }
+        if let zone, !ZoneName.isValid(zone) {
+            throw FileFault(
+                line: object.line, cause: "\(zone.debugDescription) is not a valid zone",
+                remedy: ZoneName.remedy)
+        }
         tags = try object.texts("tags") ?? []
         metadata = try object.textsByName("meta") ?? [:]
         isInMaintenance = try object.truth("maintenance") ?? false

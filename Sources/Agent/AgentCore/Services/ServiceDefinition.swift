@@ -12,6 +12,8 @@ package struct ServiceDefinition: Described {
     package var address: String?
     /// 0 if it has none.
     package var port = 0
+    /// Nil for this machine's zone.
+    package var zone: String?
     /// Words to choose by.
     package var tags: [String] = []
     /// What its owner says of it.
@@ -73,6 +75,10 @@ package struct ServiceDefinition: Described {
         package var address: String
         /// The datacenter name in HTTP, DNS and templates.
         package var datacenter = "dc1"
+        /// The zone of its instances; nil if it has none.
+        package var zone: ZonePreference?
+        /// Whether DNS and, by default, the proxies prefer instances in `zone`.
+        package var prefersZone: Bool = false
 
         /// A machine.
         package init(node: String, address: String) {
@@ -92,6 +98,7 @@ package struct ServiceDefinition: Described {
         instance.weight = weight
         instance.warningWeight = warningWeight
         instance.node = machine.node
+        instance.zone = zone ?? machine.zone?.zone ?? ""
         instance.checks = checks + maintenanceChecks
         instance.nodeAddress = machine.address
         instance.usesNodeAddress = address == nil
