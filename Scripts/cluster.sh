@@ -33,6 +33,8 @@ Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
   env            lines for the shell: eval "$(Scripts/cluster.sh env)"
                  kvctl on PATH, its endpoints, and the tab key for commands and flags
   clean          remove data and logs; refuses while nodes run
+  drill [NAME]   inject faults into a scratch cluster of its own and check its guarantees;
+                 `drill --help` lists the drills and their options
 
   --dir DIR         where data, logs and pid files are kept    (default: .martlet)
   --base-port PORT  clients on PORT, PORT+10, PORT+20 and so on, peers one above each
@@ -520,6 +522,29 @@ show_status() {
         "http://127.0.0.1:$(agent_http_port), DNS on port $(agent_dns_port)"
 }
 
+# --- drills -------------------------------------------------------------------------------------
+
+# Scripts/drill parses its own arguments. A later --dir or --bin overrides the defaults here.
+drill() {
+    python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
+        { say "cluster.sh: drills need Python 3.11 or later; install python3" >&2; exit 2; }
+    if [ -n "$base_port" ] || [ "$tls $agent $size" != "no no 3" ]; then
+        say "cluster.sh: a drill lays out its own cluster; leave out --base-port, --size, --tls and --agent" >&2
+        exit 64
+    fi
+    local run=(env "PYTHONPATH=$root/Scripts" python3 -BP -m drill --dir "$dir" --bin "$(bin)" "$@")
+    local word builds=yes
+    [ -z "$bin" ] || builds=no
+    for word; do
+        case $word in --bin | --bin=* | --etcd | --etcd=* | -h | --help) builds=no ;; esac
+    done
+    if [ $builds = yes ]; then
+        "${run[@]}" --check-arguments
+        (install_missing && build) || exit 2
+    fi
+    exec "${run[@]}"
+}
+
 # --- commands -----------------------------------------------------------------------------------
 
 command=""
@@ -536,6 +561,7 @@ while [ $# -gt 0 ]; do
     -h | --help) usage; exit 0 ;;
     -*) usage >&2; exit 64 ;;
     *)
+        if [ -z "$command" ] && [ "$1" = drill ]; then drill "${@:2}"; fi
         if [ -z "$command" ]; then command=$1; else argument=$1; fi
         shift
         ;;

@@ -1,0 +1,121 @@
+"""A client for one member's JSON gateway. It never retries, so every outcome is the server's."""
+
+import asyncio
+import base64
+import json
+from collections.abc import AsyncGenerator
+from typing import Any
+
+Json = dict[str, Any]
+Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+REQUEST_TIMEOUT_SECONDS = 3.0
+MAX_IDLE_CONNECTIONS = 8
+TRANSPORT_ERRORS = (OSError, EOFError, ValueError, asyncio.TimeoutError)
+
+
+class RequestFailed(Exception):
+    """An error or no response. A write may still take effect."""
+
+
+def encode(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()
+
+
+def decode(text: str) -> str:
+    return base64.b64decode(text).decode(errors="replace")
+
+
+def prefix_range(prefix: str) -> Json:
+    return {"key": encode(prefix), "range_end": encode(prefix[:-1] + chr(ord(prefix[-1]) + 1))}
+
+
+def revision_of(response: Json) -> int:
+    return int(response.get("header", {}).get("revision", 0))
+
+
+def _message(text: bytes) -> Json:
+    message: Json = json.loads(text)
+    if "error" in message or "code" in message:
+        raise RequestFailed(str(message.get("message") or message.get("error")))
+    result: Json = message.get("result", message)
+    return result
+
+
+async def _post(connection: Connection, path: str, request: Json) -> AsyncGenerator[bytes, None]:
+    """Sends a request, and yields the response body in pieces."""
+    reader, writer = connection
+    body = json.dumps(request).encode()
+    writer.write(f"POST /v3/{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+    lines = (await reader.readuntil(b"\r\n\r\n")).lower().split(b"\r\n")
+    headers = {name: value.strip() for name, _, value in (line.partition(b":") for line in lines[1:])}
+    if headers.get(b"transfer-encoding") == b"chunked":
+        while size := int(await reader.readuntil(b"\r\n"), 16):
+            yield (await reader.readexactly(size + 2))[:-2]
+        while await reader.readuntil(b"\r\n") != b"\r\n":
+            pass  # Trailers.
+    else:
+        yield await reader.readexactly(int(headers.get(b"content-length", b"0")))
+    if headers.get(b"connection") == b"close":
+        writer.close()
+
+
+class Gateway:
+    def __init__(self, port: int) -> None:
+        self.port = port
+        self._idle: list[Connection] = []
+
+    def close(self) -> None:
+        while self._idle:
+            self._idle.pop()[1].close()
+
+    async def call(self, path: str, request: Json, timeout: float = REQUEST_TIMEOUT_SECONDS) -> Json:
+        try:
+            return _message(await asyncio.wait_for(self._exchange(path, request), timeout))
+        except TRANSPORT_ERRORS as error:
+            raise RequestFailed(str(error) or "no response") from error
+
+    async def _exchange(self, path: str, request: Json) -> bytes:
+        while self._idle and (self._idle[-1][0].at_eof() or self._idle[-1][1].is_closing()):
+            self._idle.pop()[1].close()
+        connection = self._idle.pop() if self._idle else await asyncio.open_connection("127.0.0.1", self.port)
+        try:
+            body = b"".join([piece async for piece in _post(connection, path, request)])
+        except BaseException:
+            connection[1].transport.abort()
+            raise
+        if len(self._idle) < MAX_IDLE_CONNECTIONS:
+            self._idle.append(connection)
+        else:
+            connection[1].close()
+        return body
+
+    async def stream(self, path: str, request: Json) -> AsyncGenerator[Json, None]:
+        """Yields the messages of a streaming method, and raises RequestFailed when it ends."""
+        try:
+            connection = await asyncio.open_connection("127.0.0.1", self.port)
+            try:
+                rest = b""
+                async for piece in _post(connection, path, request):
+                    *lines, rest = (rest + piece).split(b"\n")
+                    for line in lines:
+                        yield _message(line)
+            finally:
+                connection[1].transport.abort()
+        except TRANSPORT_ERRORS as error:
+            raise RequestFailed(str(error)) from error
+        raise RequestFailed("the stream ended")
+
+    async def put(self, key: str, value: str, lease: int = 0) -> int:
+        """Returns the revision of the acknowledged write."""
+        return revision_of(await self.call("kv/put", {"key": encode(key), "value": encode(value), "lease": str(lease)}))
+
+    async def get(self, key: str) -> tuple[str | None, int]:
+        """A linearizable read: the value, and the store's revision."""
+        response = await self.call("kv/range", {"key": encode(key)})
+        pairs = response.get("kvs")
+        return decode(pairs[0].get("value", "")) if pairs else None, revision_of(response)
+
+    async def contents(self, prefix: str, serializable: bool = False) -> dict[str, str]:
+        response = await self.call("kv/range", prefix_range(prefix) | {"serializable": serializable}, timeout=10)
+        return {decode(pair["key"]): decode(pair.get("value", "")) for pair in response.get("kvs", [])}

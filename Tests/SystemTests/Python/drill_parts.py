@@ -1,0 +1,160 @@
+"""Unit tests of the drills' checkers, relays and timeline. Scripts must be on PYTHONPATH."""
+
+import asyncio
+import contextlib
+import os
+import tempfile
+import time
+import unittest
+from pathlib import Path
+from unittest import mock
+from xml.etree import ElementTree
+
+from drill import Skipped, Unavailable, checks, cluster, report, timeline
+from drill.disk import SmallDisk
+from drill.history import Event, History, Lease, Read, Write
+from drill.network import Network
+from drill.runner import LOST, Result
+from drill.system import connection_owner, reserve_port
+
+FIRST = Write("n1", "a", "1", 0, 1, 2)
+SECOND = Write("n1", "b", "2", 2, 3, 3)
+UNKNOWN = Write("n1", "c", "3", 4, 7, None)
+
+
+def history(**parts):
+    return History(writes=[FIRST, SECOND, UNKNOWN], **parts)
+
+
+class Checks(unittest.TestCase):
+    def test_lost_writes(self):
+        def lost(stored):
+            return list(checks.lost_writes(history().acknowledged, {"n1": {"a": "1", "b": "2"}, "n2": stored}))
+
+        self.assertEqual(lost({"a": "1", "b": "2", "c": "3"}), [])
+        self.assertEqual(lost({"a": "1"}), [SECOND])
+        self.assertEqual(lost({"a": "other", "b": "2"}), [FIRST])
+
+    def test_stale_reads(self):
+        def stale(*reads):
+            return len(checks.stale_reads(history(reads=[Read("n2", *read) for read in reads])))
+
+        self.assertEqual(stale(("b", "2", 4, 5, 3)), 0)
+        self.assertEqual(stale(("b", None, 2.5, 5, 2)), 0, "concurrent with the write")
+        self.assertEqual(stale(("b", None, 4, 5, 3)), 1, "misses the value")
+        self.assertEqual(stale(("a", "1", 4, 5, 2)), 1, "older than a write")
+        self.assertEqual(stale(("c", "3", 5, 6, 4), ("c", None, 6.5, 7, 3)), 1, "older than a read")
+
+    def test_missed_events(self):
+        def missed(stored, *events):
+            return len(checks.missed_events(history(events={"n2": [Event(*event) for event in events]}), stored))
+
+        self.assertEqual(missed("ab", ("a", 2), ("b", 3)), 0)
+        self.assertEqual(missed("ab", ("b", 3)), 1)
+        self.assertEqual(missed("abc", ("a", 2), ("b", 3)), 1, "committed but not acknowledged")
+        self.assertEqual(missed("ab", ("a", 2), ("b", 3), ("b", 3)), 1, "duplicate")
+        self.assertEqual(missed("ab", ("b", 3), ("a", 2)), 1, "reordered")
+        self.assertEqual(missed("ab", ("a", 2), ("b", 4)), 1, "wrong revision")
+
+    def test_early_expiries(self):
+        found = checks.early_expiries(history(leases=[Lease(1, 4), Lease(2, 4, 4.1), Lease(3, 4, 3.9)]))
+        self.assertEqual(found, ["lease 3 expired at least 0.100 s early"])
+
+    def test_figures(self):
+        self.assertEqual(checks.longest_gap(history(), 0, 4), (1, 3))
+        self.assertEqual(checks.longest_gap(history(), 0, 9), (3, 9), "writes never resume")
+        self.assertEqual(checks.percentile(range(200, 0, -1), 0.99), 198)
+        self.assertIsNone(checks.percentile([], 0.99))
+
+
+class Output(unittest.TestCase):
+    def test_text_stays_text(self):
+        result = Result("<b>", history(), 0, 1, 5, 8, violations={LOST: ["gone"]})
+        root = ElementTree.fromstring(timeline.draw("</text><script>&\x1b", [result]))
+        texts = list(root.itertext())
+        for text in ("</text><script>&\ufffd", "<b>", "lost writes: 1", "no writes for 5,000 ms"):
+            self.assertIn(text, texts)
+
+    def test_a_check_that_did_not_run_is_not_zero(self):
+        result = Result("x", history(), 0, 1, 5, 8, violations={LOST: []})
+        self.assertEqual(report.summary([result]).split()[-4:], ["0", "?", "?", "?"])
+
+
+class Recovery(unittest.IsolatedAsyncioTestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    async def test_a_silent_or_crashed_member_fails(self):
+        scratch = cluster.Cluster(cluster.Server(Path("/bin/false"), False), self.directory, [cluster.Placement("a")])
+        self.enterContext(scratch.resources)
+        self.addCleanup(scratch.network.close)
+        with mock.patch.object(cluster, "WAIT_SECONDS", 0.1), self.assertRaisesRegex(Unavailable, "n1 to serve"):
+            await scratch.serving(scratch.members)
+        await scratch.start(scratch.members[0])
+        with self.assertRaisesRegex(Unavailable, "n1 exited by itself"):
+            await scratch.serving(scratch.members)
+
+    def test_a_full_disk_is_skipped_without_unshare(self):
+        with mock.patch.dict(os.environ, PATH=str(self.directory)), contextlib.ExitStack() as stack:
+            self.assertRaisesRegex(Skipped, "util-linux", SmallDisk, self.directory / "disk", 1 << 20, stack)
+
+
+class Relays(unittest.IsolatedAsyncioTestCase):
+    """This process is member a, and its server is member b."""
+
+    async def asyncSetUp(self):
+        self.accepted, self.pids = asyncio.Queue(), {"a": os.getpid()}
+        server = await asyncio.start_server(lambda *ends: self.accepted.put_nowait(ends), "127.0.0.1", 0)
+        self.addCleanup(server.close)
+        self.network = Network(lambda *ports: connection_owner(*ports, self.pids), lambda source, target: 0.02)
+        self.addCleanup(self.network.close)
+        self.port = reserve_port(self.enterContext(contextlib.ExitStack()))
+        await self.network.listen("b", self.port, server.sockets[0].getsockname()[1])
+
+    async def connect(self):
+        ends = *await asyncio.open_connection("127.0.0.1", self.port), *await self.accepted.get()
+        for writer in ends[1::2]:
+            self.addCleanup(writer.close)
+        return ends
+
+    async def test_a_cut_holds_one_direction_until_it_heals(self):
+        a_reads, a_writes, b_reads, b_writes = await self.connect()
+        self.network.cut(["a"], ["b"])
+        a_writes.write(b"held")
+        arrival = asyncio.create_task(b_reads.read(1))
+        for _ in range(3):
+            start = time.monotonic()
+            b_writes.write(b"x")
+            self.assertEqual(await a_reads.read(1), b"x")
+            self.assertGreaterEqual(time.monotonic() - start, 0.02)
+        a_writes.close()
+        self.assertFalse((await asyncio.wait([arrival], timeout=0.1))[0])
+        self.network.heal()
+        self.assertEqual(await arrival + await b_reads.read(), b"held")
+
+    async def test_jitter_keeps_the_order_beyond_the_queue_limit(self):
+        _, a_writes, b_reads, _ = await self.connect()
+        self.network.jitter_seconds = (0.01, 0.05)
+        data = os.urandom(10 << 20)
+        a_writes.write(data)
+        a_writes.close()
+        self.assertTrue(await b_reads.read() == data)
+
+    async def test_the_owner_is_found_without_sock_diag(self):
+        _, a_writes, _, _ = await self.connect()
+        with mock.patch("drill.system.NETLINK_SOCK_DIAG", 255):
+            self.assertEqual(self.network.owner(a_writes.get_extra_info("sockname")[1], self.port), "a")
+
+    async def test_strangers_and_dead_members_are_refused(self):
+        self.pids.clear()
+        reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
+        self.assertEqual(await reader.read(), b"")
+        writer.close()
+        self.assertTrue(self.accepted.empty())
+        self.network.refuse("b")
+        with self.assertRaises(ConnectionRefusedError):
+            await asyncio.open_connection("127.0.0.1", self.port)
+
+
+if __name__ == "__main__":
+    unittest.main()
