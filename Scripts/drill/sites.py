@@ -21,7 +21,8 @@ from .workload import WRITES_PREFIX, Workload
 
 CITY_A, CITY_B, FAR = SITES = ("city-a", "city-b", "far")
 CITY_ROUND_TRIP_SECONDS, FAR_ROUND_TRIP_SECONDS = 0.002, 0.05
-PRIORITIES = {CITY_A: 100, CITY_B: 100, FAR: 0}
+# By site. With the second, leadership must return to city-a after each restart.
+EQUAL_CITY, RANKED_CITY = (50, 50, 0), (100, 50, 0)
 LAYOUTS = {
     "1+1+1": [CITY_A, CITY_B, FAR],
     "2+2+1": [CITY_A, CITY_A, CITY_B, CITY_B, FAR],
@@ -40,10 +41,10 @@ def round_trip(site: str, other: str) -> float:
     return FAR_ROUND_TRIP_SECONDS if FAR in (site, other) else CITY_ROUND_TRIP_SECONDS
 
 
-def _cluster(server: Server, directory: Path, layout: str, has_priorities: bool = True) -> Cluster:
+def _cluster(server: Server, directory: Path, layout: str, priorities: tuple[int, ...] = EQUAL_CITY) -> Cluster:
     placements = [
         Placement(
-            site, ("--zone", site, "--leader-priority", str(PRIORITIES[site])) if has_priorities else (),
+            site, ("--zone", site, "--leader-priority", str(priorities[SITES.index(site)])) if priorities else (),
             is_learner=site == FAR and layout.endswith("learner"))
         for site in LAYOUTS[layout]
     ]
@@ -99,8 +100,8 @@ async def _restart_leaders(cluster: Cluster, number: signal.Signals, restarts: i
 async def leadership(server: Server, directory: Path, restarts: int) -> bool:
     """Prints where leadership settles after leader restarts. Returns whether no write was lost."""
     cases = {
-        (has_priorities, number): _Leadership()
-        for has_priorities in (False, True) for number in (signal.SIGKILL, signal.SIGTERM)
+        (priorities, number): _Leadership()
+        for priorities in ((), EQUAL_CITY, RANKED_CITY) for number in (signal.SIGKILL, signal.SIGTERM)
     }
     # Member IDs break ties between candidates, so one cluster would repeat one outcome.
     for done in range(0, restarts, RESTARTS_PER_CLUSTER):
@@ -108,13 +109,13 @@ async def leadership(server: Server, directory: Path, restarts: int) -> bool:
         print(f"restarts {done + 1} to {done + count} of {restarts}", flush=True)
         await asyncio.gather(*(
             _restart_leaders(
-                _cluster(server, directory / f"{done}-{number.name}-{int(has_priorities)}", "1+1+1", has_priorities),
+                _cluster(server, directory / f"{done}-{case}", "1+1+1", priorities),
                 number, count, found)
-            for (has_priorities, number), found in cases.items()))
+            for case, ((priorities, number), found) in enumerate(cases.items())))
     rows = [["priorities", "signal", *SITES, "far led at all", "for at most", "put p50", "put p90", "lost writes"]]
-    for (has_priorities, number), found in cases.items():
+    for (priorities, number), found in cases.items():
         rows.append([
-            "/".join(map(str, PRIORITIES.values())) if has_priorities else "none", number.name,
+            "/".join(map(str, priorities)) or "none", number.name,
             *(str(found.settled[site]) for site in SITES), str(len(found.far_seconds)),
             f"{max(found.far_seconds):.1f} s" if found.far_seconds else "-",
             *(milliseconds(checks.percentile(found.puts, fraction)) for fraction in (0.5, 0.9)), str(found.lost),
