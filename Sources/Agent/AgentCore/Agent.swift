@@ -10,7 +10,7 @@
 //
 // Caveats. How well a service is, is seen from its own machine.
 
-import Foundation
+import FoundationEssentials
 import KVClient
 import KVDiscovery
 import Logging

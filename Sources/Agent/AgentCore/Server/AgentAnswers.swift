@@ -1,8 +1,8 @@
-import Foundation
 import JSONCoding
 import KVDiscovery
 import NIOCore
 import NIOHTTP1
+import TextDecoding
 
 /// What the agent says over HTTP.
 struct AgentAnswers: Sendable {
@@ -66,7 +66,12 @@ struct AgentAnswers: Sendable {
 
     private static func part(of path: String, behind prefix: String) -> String? {
         guard path.hasPrefix(prefix), path.count > prefix.count else { return nil }
-        return String(path.dropFirst(prefix.count)).removingPercentEncoding
+        return decoded(path.dropFirst(prefix.count))
+    }
+
+    /// Nil if the escapes do not decode to UTF-8.
+    private static func decoded(_ text: Substring) -> String? {
+        String(validating: PercentDecoding.decode(text.utf8), as: UTF8.self)
     }
 
     // MARK: - Services
@@ -179,7 +184,7 @@ struct AgentAnswers: Sendable {
     private static func note(_ query: String) -> String {
         let field = query.split(separator: "&").first { $0.hasPrefix("note=") }
         let text = field?.dropFirst("note=".count).replacing("+", with: " ")
-        return text.flatMap { String($0).removingPercentEncoding } ?? ""
+        return text.flatMap(decoded) ?? ""
     }
 
     private static func update(_ body: [UInt8]) throws(FileFault) -> CheckResult {
