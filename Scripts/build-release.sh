@@ -2,15 +2,16 @@
 # Builds kvserver, kvctl and kvagent to be given to others, into .build-release: they run without Swift on the machine, and kvserver is compiled by what a
 # training run says of it. 10 to 20 minutes on 2 cores; nothing, if nothing has changed.
 #   Scripts/build-release.sh
+#   Scripts/build-release.sh --incremental         # recompile only what changed, with the last build's profile; not for a release
 #   Scripts/cluster.sh up --bin .build-release     # three nodes of it
 # Beside `swift build -c release`: up to 10 % more puts, transactions and reads (docs/internals/decisions.md has the figures).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # The build takes long: whoever asked for something else should hear of it at once.
 case "${1-}" in
-"") ;;
+"" | --incremental) ;;
 -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' Scripts/build-release.sh; exit ;;
-*) echo "build-release.sh takes no arguments; see --help" >&2; exit 64 ;;
+*) echo "build-release.sh: unknown argument $1; see --help" >&2; exit 64 ;;
 esac
 
 out=$PWD/.build-release
@@ -78,6 +79,27 @@ toolchain=$(dirname "$(dirname "$(readlink -f "$(command -v swiftc)")")")
 runtime=$(find "$toolchain/lib/clang" -name "libclang_rt.profile-$(uname -m).a" | head -n 1)
 [ -n "$runtime" ] || { say "this toolchain has no libclang_rt.profile, which writes profiles; use: swift build -c release" >&2; exit 1; }
 
+# Code that the training never ran is kept apart, and relocations are packed (needs glibc 2.36): an idle member uses 1 MB less memory.
+# Nothing loads these programs as libraries, so they export nothing and the linker can drop unused code.
+# The build ID connects a crash report to the debug symbols.
+build_guided() {
+    build guided "kvserver kvctl kvagent" --static-swift-stdlib -Xswiftc -use-ld=lld \
+        -Xlinker -z -Xlinker keep-text-section-prefix -Xlinker -z -Xlinker pack-relative-relocs \
+        -Xlinker --no-export-dynamic -Xlinker --build-id=sha1 \
+        -Xswiftc -Xfrontend -Xswiftc -ir-profile-use="$work/profile"
+    install "$work"/guided/release/{kvserver,kvctl,kvagent} "$out"
+    # What writes a crash's backtrace is looked for beside a program that has Swift's library in itself.
+    cp "$toolchain/libexec/swift/linux/swift-backtrace-static" "$out/swift-backtrace"
+    say "in $out after $((SECONDS / 60)) minutes: kvserver, kvctl, kvagent, and swift-backtrace, which belongs beside them"
+}
+
+if [ "${1-}" = --incremental ]; then
+    [ -e "$work/profile" ] || { say "--incremental needs the profile of an earlier build; run Scripts/build-release.sh first" >&2; exit 1; }
+    rm -f "$out/stamp"
+    build_guided
+    exit
+fi
+
 mkdir -p "$out"
 now=$(stamp)
 if [ -x "$out/kvserver" ] && [ "$(cat "$out/stamp" 2>/dev/null)" = "$now" ]; then exit 0; fi
@@ -98,13 +120,6 @@ train
 "$toolchain/bin/llvm-profdata" merge -o "$work/profile" "$work"/profiles/*.profraw >>"$log" 2>&1
 
 say "3 of 3: the build that the profile guides, 4 to 8 minutes"
-# What the training never needed stands apart, and addresses are packed: an idle member has 1 MB less in memory. The latter takes glibc 2.36.
-build guided "kvserver kvctl kvagent" --static-swift-stdlib -Xswiftc -use-ld=lld \
-    -Xlinker -z -Xlinker keep-text-section-prefix -Xlinker -z -Xlinker pack-relative-relocs \
-    -Xswiftc -Xfrontend -Xswiftc -ir-profile-use="$work/profile"
-cp "$work"/guided/release/{kvserver,kvctl,kvagent} "$out"
-# What writes a crash's backtrace is looked for beside a program that has Swift's library in itself.
-cp "$toolchain/libexec/swift/linux/swift-backtrace-static" "$out/swift-backtrace"
-rm -rf "$work"
+rm -rf "$work"/{instrumented,cluster,profiles}
+build_guided
 echo "$now" >"$out/stamp"
-say "in $out: kvserver, kvctl, kvagent, and swift-backtrace, which belongs beside them"
