@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClientCommand
 import FileAccess
+import Glibc
 import JSONCoding
 import KVClient
 
@@ -16,32 +17,114 @@ struct SnapshotCommand: AsyncParsableCommand {
             discussion: """
                 Downloads from the first of --endpoints that responds. The file gets its final name \
                 only after it is complete, verified and synced.
+
+                With --dir, the name is martlet-TIME-CLUSTER-rREVISION.snap, and the member must be \
+                in contact with a majority, so that a stale backup never replaces a current one. \
+                --keep removes older backups of the same cluster after the new one has been read \
+                back and verified. It leaves all other files alone.
                 """)
 
         @Argument(help: "The destination file.", completion: .file())
-        var file: String
+        var file: String?
+
+        @Option(
+            name: .customLong("dir"),
+            help: ArgumentHelp(
+                "Write a dated backup into this directory instead of FILE.", valueName: "directory"),
+            completion: .directory)
+        var directory: String?
+
+        @Option(
+            parsing: .unconditional,
+            help: ArgumentHelp(
+                "With --dir, keep only the newest N backups (default: all).", valueName: "n"))
+        var keep: String?
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let client = try globals.makeClient()
-            for index in client.endpoints.indices {
-                let aside = try AtomicFile(file, isPrivate: true)
-                do {
-                    try await Self.download(from: index, client, to: aside)
-                } catch {
-                    let isLast = index == client.endpoints.count - 1
-                    guard !isLast, let failure = error as? KVClientError, failure.mayPass else {
-                        throw error
-                    }
-                    Output.complain("\(failure); trying the next endpoint")
-                    continue
-                }
-                try aside.commit(isSynced: true)
-                Output.write(
-                    globals.printer.result("Snapshot saved at \(file)", [("path", .string(file))]))
-                return
+            switch (file, directory) {
+            case (let file?, nil) where keep == nil:
+                try await save(to: file)
+            case (nil, let directory?) where !directory.isEmpty:
+                try await backUp(into: directory, keeping: try keepCount())
+            case (_?, nil):
+                throw CommandFailure.usage(
+                    "--keep applies only to dated backups; replace FILE with --dir DIRECTORY")
+            case (_?, _?):
+                throw CommandFailure.usage("FILE and --dir exclude each other; give one of them")
+            case (nil, _):
+                throw CommandFailure.usage(
+                    "the destination is missing; give FILE, or --dir DIRECTORY for a dated backup")
             }
+        }
+
+        private func keepCount() throws(CommandFailure) -> Int? {
+            guard let keep else { return nil }
+            guard let count = Int(keep), count >= 1 else {
+                throw CommandFailure.usage(
+                    """
+                    --keep "\(keep)" is not a number of backups; give a whole number from 1, such \
+                    as --keep 7, or omit --keep to keep all
+                    """)
+            }
+            return count
+        }
+
+        private func save(to file: String) async throws {
+            let client = try globals.makeClient()
+            try await Self.withFirstAvailableEndpoint(of: client) { index in
+                let aside = try AtomicFile(file, isPrivate: true)
+                try await Self.download(from: index, client, to: aside)
+                try aside.commit(isSynced: true)
+            }
+            Output.write(
+                globals.printer.result("Snapshot saved at \(file)", [("path", .string(file))]))
+        }
+
+        private func backUp(into path: String, keeping count: Int?) async throws {
+            let client = try globals.makeClient()
+            let directory = try BackupDirectory(path)
+            let name: BackupName = try await Self.withFirstAvailableEndpoint(of: client) { index in
+                _ = try await client.checkHealth(at: index)
+                let header: Etcd.ResponseHeader = try await client.status(at: index).header
+                let name = BackupName(
+                    unixSeconds: time(nil), clusterID: header.clusterID, revision: header.revision)
+                try await directory.add(name) {
+                    try await Self.download(from: index, client, to: $0)
+                }
+                return name
+            }
+            var removed: [String] = []
+            // The backup exists, and is reported, even if retention fails.
+            defer {
+                let file: String = directory.path(of: name)
+                let lines: [String] =
+                    ["Snapshot saved at \(file)"] + removed.map { "Removed \($0)" }
+                Output.write(
+                    globals.printer.result(
+                        lines.joined(separator: "\n"),
+                        [("path", .string(file)), ("removed", .array(removed.map { .string($0) }))])
+                )
+            }
+            guard let count else { return }
+            for file in try directory.expired(keeping: count, newest: name) {
+                try BackupDirectory.remove(file)
+                removed.append(file)
+            }
+        }
+
+        private static func withFirstAvailableEndpoint<Value>(
+            of client: KVClient, _ body: (Int) async throws -> Value
+        ) async throws -> Value {
+            for index in client.endpoints.indices.dropLast() {
+                do {
+                    return try await body(index)
+                } catch let failure as KVClientError where failure.mayPass {
+                    Output.complain("\(failure); trying the next endpoint")
+                }
+            }
+            return try await body(client.endpoints.count - 1)
         }
 
         private static func download(

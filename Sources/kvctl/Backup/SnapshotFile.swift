@@ -59,6 +59,25 @@ struct SnapshotFile {
         }
     }
 
+    /// Whether the header and length are those of a download from this cluster. etcd's snapshots do
+    /// not name their cluster.
+    func isDownload(clusterID: UInt64) -> Bool {
+        hasHash && (writer == .etcd || writer == .martlet(clusterID: clusterID))
+    }
+
+    /// Verifies a download's SHA-256 and block checksums in constant memory. Loading the store, as
+    /// `snapshot status` does, could exhaust the memory of a member on the same machine.
+    func verifyChecksums(clusterID: UInt64) throws {
+        guard isDownload(clusterID: clusterID) else {
+            throw CommandFailure(
+                "\(name) is not a complete snapshot of cluster \(String(clusterID, radix: 16))")
+        }
+        try checkHash()
+        guard writer != .etcd else { return }
+        try SnapshotContainer.read(input, byteCount: contentByteCount, clusterID: clusterID) { _ in
+        }
+    }
+
     /// The store in a snapshot of Martlet's.
     func loadStore(clusterID: UInt64) throws -> Store {
         var decoder = SnapshotDecoder()

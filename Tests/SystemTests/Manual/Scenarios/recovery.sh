@@ -8,6 +8,8 @@ scenario() {
     kvctl put /app/state saved
     example backup
     [ "$(cat backup/app/state)" = saved ]
+    example dated
+    kvctl snapshot status "$(sed -n 's/^Snapshot saved at //p' logs/dated)"
     kvctl put /app/state lost
 
     stop n2

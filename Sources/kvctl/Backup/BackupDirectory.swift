@@ -1,0 +1,114 @@
+import ClientCommand
+import FileAccess
+import Glibc
+import Settings
+
+/// A directory of dated backups. Several processes and machines may use it at once, without a lock:
+/// each stages its download under a unique name, and removes only backups older than its own.
+struct BackupDirectory {
+    private static let stagingPrefix: String = ".martlet-backup-"
+    private static let stagingSuffix: String = ".part"
+    /// A staging file that nobody has written to for this long was left by a killed process.
+    private static let abandonedSeconds: Int = 24 * 3600
+
+    private let path: String
+
+    /// Creates the directory, but not its parents: a missing parent may be an unmounted disk.
+    init(_ path: String) throws(CommandFailure) {
+        self.path = path.hasSuffix("/") ? path : path + "/"
+        _ = FileIO.withPath(path.rawBytes) { mkdir($0, 0o700) }
+        let reason: Int32 = errno
+        guard FileIO.withPath(self.path.rawBytes, { access($0, R_OK | W_OK | X_OK) }) == 0 else {
+            let cause = String(cString: strerror(errno == ENOENT ? reason : errno))
+            throw CommandFailure(
+                """
+                can't write backups to \(path): \(cause); give --dir a directory that exists and \
+                that this user can read and write
+                """)
+        }
+    }
+
+    func path(of name: BackupName) -> String { path + name.text }
+
+    /// Gives the output of `download` its name once it is synced, read back and verified.
+    func add(_ name: BackupName, download: (AtomicFile) async throws -> Void) async throws {
+        try removeAbandonedDownloads()
+        let unique = String(UInt64.random(in: 0 ... .max), radix: 16)
+        let staging: String = path + Self.stagingPrefix + unique + Self.stagingSuffix
+        let file = try AtomicFile(path(of: name), isPrivate: true, stagingPath: staging)
+        defer { file.discard() }
+        try await download(file)
+        try file.stage(isSynced: true)
+        do {
+            try SnapshotFile(staging).verifyChecksums(clusterID: name.clusterID)
+        } catch let failure as CommandFailure {
+            throw CommandFailure(
+                """
+                the new backup failed verification and was discarded; check the disk and the \
+                member, and try again
+                  \(failure.text)
+                """)
+        }
+        try file.commit(isSynced: true)
+    }
+
+    /// The paths of the backups that exceed `count`, oldest first. `newest` is never among them,
+    /// nor is a backup of another cluster or with a later revision.
+    func expired(keeping count: Int, newest: BackupName) throws(CommandFailure) -> [String] {
+        let older: [BackupName] = try entries().compactMap(BackupName.init)
+            .filter { $0.clusterID == newest.clusterID && $0.isOlder(than: newest) }
+            .filter(isBackup)
+        return older.sorted { $0.isOlder(than: $1) }.dropLast(count - 1).map(path(of:))
+    }
+
+    /// Removes a file, unless a concurrent run already has.
+    static func remove(_ file: String) throws(CommandFailure) {
+        guard FileIO.withPath(file.rawBytes, { unlink($0) }) != 0, errno != ENOENT else { return }
+        let cause = String(cString: strerror(errno))
+        throw CommandFailure("can't remove \(file): \(cause); check its owner and permissions")
+    }
+
+    /// Whether the content matches the name. Links are not followed.
+    private func isBackup(_ name: BackupName) -> Bool {
+        let file: String = path(of: name)
+        if Self.regularFile(file) != nil, let snapshot = try? SnapshotFile(file),
+            snapshot.isDownload(clusterID: name.clusterID)
+        {
+            return true
+        }
+        Output.complain("ignoring \(file): it is not a readable backup of this cluster")
+        return false
+    }
+
+    private func removeAbandonedDownloads() throws(CommandFailure) {
+        for name in try entries()
+        where name.hasPrefix(Self.stagingPrefix) && name.hasSuffix(Self.stagingSuffix) {
+            let unique = name.dropFirst(Self.stagingPrefix.count).dropLast(Self.stagingSuffix.count)
+            guard UInt64(unique, radix: 16) != nil, let status = Self.regularFile(path + name),
+                time(nil) - status.st_mtim.tv_sec > Self.abandonedSeconds
+            else { continue }
+            // A leftover that cannot be removed must not prevent the backup.
+            do { try Self.remove(path + name) } catch { Output.complain(error.text) }
+        }
+    }
+
+    private static func regularFile(_ file: String) -> stat? {
+        var status = stat()
+        let exists: Bool = FileIO.withPath(file.rawBytes) { lstat($0, &status) } == 0
+        return exists && status.st_mode & S_IFMT == S_IFREG ? status : nil
+    }
+
+    private func entries() throws(CommandFailure) -> [String] {
+        guard let directory = FileIO.withPath(path.rawBytes, { opendir($0) }) else {
+            throw FileIO.failure("can't list", path)
+        }
+        defer { closedir(directory) }
+        var names: [String] = []
+        while let entry = readdir(directory) {
+            // An entry is only as long as its name, so it must not be copied as a whole.
+            let name = UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!
+            names.append(String(cString: name.assumingMemoryBound(to: CChar.self)))
+        }
+        return names
+    }
+}
