@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Makes a Debian package: kvserver, kvctl and kvagent with units, settings, manual pages and completions.
+# Prints its path. Beside it are martlet-dbgsym, with the debug symbols, and a CycloneDX SBOM.
 #   Scripts/package.sh [--bin DIR] [--out DIR]
 # --bin DIR   take the programs that are there instead of building them (Scripts/build-release.sh: 10 to 20 minutes)
 # --out DIR   where the package is written (default: .build-release)
@@ -25,16 +26,33 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 root=$work/root
-mkdir -p "$root/DEBIAN" "$out"
 # What somebody's umask forbids is allowed in a package.
 umask 022
+mkdir -p "$root/DEBIAN" "$out"
 
 put() { install -D -m "${3:-644}" "$1" "$root/$2"; }
 
-for program in kvserver kvctl kvagent; do put "$bin/$program" "usr/bin/$program" 755; done
-if [ -e "$bin/swift-backtrace" ]; then put "$bin/swift-backtrace" usr/lib/martlet/swift-backtrace 755; fi
+# Debuggers find a program's symbols by its build ID or, without one, by its path.
+symbols=$work/symbols
+mkdir -p "$root/usr/bin" "$symbols/DEBIAN"
+for program in kvserver kvctl kvagent; do
+    id=$(readelf --notes "$bin/$program" | sed -n 's/.*Build ID: //p')
+    file=$symbols/usr/lib/debug/usr/bin/$program.debug
+    if [ -n "$id" ]; then file=$symbols/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug; fi
+    mkdir -p "${file%/*}"
+    objcopy --only-keep-debug "$bin/$program" "$file"
+    objcopy --strip-all --add-gnu-debuglink="$file" "$bin/$program" "$root/usr/bin/$program"
+    chmod 644 "$file"
+    chmod 755 "$root/usr/bin/$program"
+done
+if [ -e "$bin/swift-backtrace" ]; then
+    put "$bin/swift-backtrace" usr/lib/martlet/swift-backtrace 755
+    strip "$root/usr/lib/martlet/swift-backtrace"
+fi
 put Packaging/martlet.service usr/lib/systemd/system/martlet.service
 put Packaging/martlet.yaml etc/martlet/martlet.yaml
+for unit in martlet-backup.{service,timer}; do put "Packaging/$unit" "usr/lib/systemd/system/$unit"; done
+put Packaging/martlet-backup.default etc/default/martlet-backup
 put Packaging/kvagent.service usr/lib/systemd/system/kvagent.service
 put Packaging/kvagent.default etc/default/kvagent
 for folder in services templates ports; do install -d "$root/etc/kvagent/$folder"; done
@@ -71,6 +89,13 @@ libraries=$(cd "$work" && dpkg-shlibdeps -O --ignore-missing-info root/usr/bin/*
 
 version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
 architecture=$(dpkg --print-architecture)
+
+# The dependencies of the build that made the programs, or else those of this checkout.
+for build in "$bin/work/guided" "$bin/../.." .build; do [ ! -e "$build/workspace-state.json" ] || break; done
+python3 Scripts/sbom.py "$build" "$version" >"$work/text"
+put "$work/text" usr/share/doc/martlet/martlet.cdx.json
+cp "$work/text" "$out/martlet_$version.cdx.json"
+
 cat >"$root/DEBIAN/control" <<TEXT
 Package: martlet
 Version: $version
@@ -84,9 +109,25 @@ Description: replicated, strongly consistent key-value store
  Keeps configuration that reloads while it runs, and tells services where others are. It speaks the
  etcd v3 API, so etcd's clients work unchanged.
 TEXT
-printf '%s\n' /etc/martlet/martlet.yaml /etc/default/kvagent >"$root/DEBIAN/conffiles"
+printf '%s\n' /etc/martlet/martlet.yaml /etc/default/{kvagent,martlet-backup} >"$root/DEBIAN/conffiles"
 for script in Packaging/maintainer/*; do install -m 755 "$script" "$root/DEBIAN"; done
 (cd "$root" && find . -type f ! -path './DEBIAN/*' -printf '%P\0' | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
+
+install -D Packaging/martlet-symbolize.sh "$symbols/usr/bin/martlet-symbolize"
+cat >"$symbols/DEBIAN/control" <<TEXT
+Package: martlet-dbgsym
+Source: martlet
+Version: $version
+Architecture: $architecture
+Maintainer: Martlet
+Section: debug
+Priority: optional
+Installed-Size: $(du -sk --exclude=DEBIAN "$symbols" | cut -f 1)
+Depends: binutils, martlet (= $version)
+Description: debug symbols for martlet
+ Resolves the addresses in crash reports to functions and source lines.
+TEXT
+dpkg-deb --root-owner-group -Zzstd --build "$symbols" "$out/martlet-dbgsym_${version}_$architecture.deb" >/dev/null
 
 package=$out/martlet_${version}_$architecture.deb
 dpkg-deb --root-owner-group -Zzstd --build "$root" "$package" >/dev/null

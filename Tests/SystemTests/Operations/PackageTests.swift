@@ -34,7 +34,10 @@ struct PackageTests {
         "an upgrade restarts the member and the agent, and removal stops them",
         arguments: [
             (["postinst", "configure", "0.0.1"], "try-restart martlet.service kvagent.service"),
-            (["prerm", "remove"], "--no-reload disable --now kvagent.service martlet.service"),
+            (
+                ["prerm", "remove"],
+                "--no-reload disable --now martlet-backup.timer martlet-backup.service kvagent.service martlet.service"
+            ),
             (["postinst", "configure"], ""), (["prerm", "upgrade", "0.2.0"], ""),
         ])
     func maintainerScripts(arguments: [String], expected: String) throws {
@@ -54,9 +57,12 @@ struct PackageTests {
     @Test("runs by its own settings, unit, manual and completions")
     func content() async throws {
         let unpacked = try unpack()
+        try checkCompanions(unpacked)
         #expect(try run("dpkg-deb", ["-I", unpacked.package]).output.contains("libyaml-0-2"))
         let conffiles = try run("dpkg-deb", ["-I", unpacked.package, "conffiles"])
-        #expect(conffiles.output == "/etc/martlet/martlet.yaml\n/etc/default/kvagent\n")
+        #expect(
+            conffiles.output
+                == "/etc/martlet/martlet.yaml\n/etc/default/kvagent\n/etc/default/martlet-backup\n")
 
         let version = try run("dpkg-deb", ["-f", unpacked.package, "Version"]).output
         #expect(
@@ -64,12 +70,18 @@ struct PackageTests {
                 == "kvagent version: \(version)")
 
         // systemd names what it doesn't know in a unit, and a program that isn't there.
-        let unit = unpacked.folder.appendingPathComponent("martlet.service").path
-        try String(
-            contentsOfFile: unpacked.path("usr/lib/systemd/system/martlet.service"), encoding: .utf8
-        ).replacing("/usr/bin/", with: unpacked.path("usr/bin") + "/")
+        let units: [String] = try [
+            "martlet.service", "martlet-backup.service", "martlet-backup.timer",
+        ].map {
+            let unit = unpacked.folder.appendingPathComponent($0).path
+            try String(
+                contentsOfFile: unpacked.path("usr/lib/systemd/system/" + $0), encoding: .utf8
+            )
+            .replacing("/usr/bin/", with: unpacked.path("usr/bin") + "/")
             .write(toFile: unit, atomically: true, encoding: .utf8)
-        let verdict = try run("systemd-analyze", ["verify", "--man=no", unit])
+            return unit
+        }
+        let verdict = try run("systemd-analyze", ["verify", "--man=no"] + units)
         #expect(verdict.code == 0 && !verdict.errors.contains("martlet"), "\(verdict)")
 
         for (shell, path) in [
@@ -106,6 +118,42 @@ struct PackageTests {
                 unpacked.path("usr/bin/kvctl"),
                 ["--endpoints", "127.0.0.1:\(ports[0])", "put", "key", "value"])
             return put?.code == 0
+        }
+
+        // The backup unit's command, with the variables of its settings file.
+        let backup = try run(
+            "sh",
+            [
+                "-ec",
+                """
+                . "$0/etc/default/martlet-backup"
+                BACKUP_DIRECTORY=$0/${BACKUP_DIRECTORY##*/}
+                eval "$0$(sed -n 's/^ExecStart=//p' "$0/usr/lib/systemd/system/martlet-backup.service")"
+                """, unpacked.path(""),
+            ], environment: ["MARTLET_ENDPOINTS": "127.0.0.1:\(ports[0])"])
+        #expect(backup.code == 0 && backup.output.contains("/martlet/martlet-2"), "\(backup)")
+    }
+
+    /// Symbols and SBOM. `Scripts/test.sh --interop` resolves a crash and checks the SBOM's schema.
+    private func checkCompanions(_ unpacked: Unpacked) throws {
+        #expect(
+            !(try run("readelf", ["-S", unpacked.path("usr/bin/kvserver")]).output.contains(
+                ".symtab")))
+        let symbols = try run(
+            "dpkg-deb", ["-c", unpacked.package.replacing("/martlet_", with: "/martlet-dbgsym_")])
+        #expect(symbols.output.matches(of: #/\.debug\n/#).count == 3, "\(symbols)")
+        let bill = try String(
+            contentsOfFile: unpacked.path("usr/share/doc/martlet/martlet.cdx.json"), encoding: .utf8
+        )
+        #expect(bill.matches(of: #/pkg:github/google/boringssl@[0-9a-f]{40}/#).count == 2)
+
+        // One import of Foundation, here or in a dependency, adds 40 MB of ICU data to a program.
+        for program in ["kvserver", "kvctl", "kvagent"] {
+            let libraries: String = try run("readelf", ["-d", unpacked.path("usr/bin/" + program)])
+                .output
+            #expect(
+                libraries.contains("libc.so") && !libraries.contains("libFoundation.so"),
+                "\(program)")
         }
     }
 }
