@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Tests against real programs, which it installs under the build directories: kube-apiserver on a
 # Martlet cluster, the TLS table on both etcd and Martlet, Consul's API contract on both Consul and
-# kvagent, and Consul's clients on kvagent.
+# kvagent, and Consul's clients on kvagent. As root, also the Debian package, image and manifests.
 # MARTLET_TEST_PROGRAMS names a directory with kvserver, kvctl and kvagent; otherwise they are built.
+# MARTLET_TEST_PACKAGES names a directory with the output of Scripts/package.sh; otherwise that runs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -38,6 +39,12 @@ check consul_contract.py consul "$consul/bin/consul"
 check consul_contract.py martlet "$programs"
 python=.build/test-consul-venv/bin/python check consul_clients.py "$programs" "$consul/bin" \
     "$PWD/.build/test-haproxy/usr/sbin/haproxy" "$PWD/.build/test-nginx/usr/sbin/nginx"
+
+if [ "$(id -u)" = 0 ]; then
+    Tests/Deployment/run.sh ${MARTLET_TEST_PACKAGES:+"$MARTLET_TEST_PACKAGES"} || failed+=(Tests/Deployment/run.sh)
+else
+    echo "skipped: the package, image and manifest tests need root"
+fi
 
 if [ ${#failed[@]} -gt 0 ]; then
     printf 'failed: %s\n' "${failed[@]}"

@@ -74,6 +74,14 @@ consul_clients() {
     "$venv/bin/pip" install -q py-consul
 }
 
+cyclonedx() {
+    local venv=.build/test-cyclonedx-venv
+    "$venv/bin/python" -c 'import cyclonedx, jsonschema' 2>/dev/null && return
+    [ "$action" = install ] || exit 1
+    python3 -m venv "$venv"
+    "$venv/bin/pip" install -q 'cyclonedx-python-lib[json-validation]'
+}
+
 packages=()
 for tool; do
     read -r -a pairs <<<"${debian[$tool]-}"
@@ -94,6 +102,9 @@ for tool; do
         unpack haproxy usr/sbin/haproxy
         ;;
     kubernetes) from_conda kubernetes kube-apiserver kubernetes-server=1.34 ;;
+    kubectl) from_conda kubectl kubectl kubernetes-client=1.34 ;;
+    compose) from_conda compose docker-compose docker-compose ;;
+    cyclonedx) cyclonedx ;;
     consul) from_conda consul consul consul prometheus traefik ;;
     consulClients) consul_clients ;;
     *) [ -n "${debian[$tool]-}" ] || { echo "test-tools.sh: unknown tool $tool" >&2; exit 64; } ;;

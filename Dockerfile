@@ -1,0 +1,32 @@
+# kvserver, kvctl and kvagent on Debian. See docs/guides/kubernetes.md.
+
+FROM docker.io/library/swift:6.3-bookworm AS build
+RUN apt-get update && apt-get install -y --no-install-recommends dpkg-dev python3
+WORKDIR /src
+COPY . .
+RUN Scripts/package.sh --out /packages
+
+# `--build-context packages=DIRECTORY` replaces this stage with packages that are already built.
+FROM scratch AS packages
+COPY --from=build /packages /
+
+FROM docker.io/library/debian:bookworm-slim
+# The user is created before the package would, so that its ID is fixed.
+RUN --mount=type=bind,from=packages,target=/packages \
+    groupadd --gid 10001 martlet \
+    && useradd --uid 10001 --gid martlet --home-dir /var/lib/martlet --shell /usr/sbin/nologin martlet \
+    && apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates /packages/martlet_*.deb \
+    && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb
+
+# A crashing member keeps its ports until its backtrace is written, so addresses stay unresolved.
+# Busy polling would count against a CPU limit.
+ENV SWIFT_BACKTRACE=enable=yes,symbolicate=off,registers=none,color=no,swift-backtrace=/usr/lib/martlet/swift-backtrace \
+    MARTLET_IDLE_POLL=0 \
+    MARTLET_DATA_DIR=/var/lib/martlet/data \
+    MARTLET_LISTEN_CLIENT_URLS=http://[::]:2379 \
+    MARTLET_ADVERTISE_CLIENT_URLS=http://localhost:2379
+USER 10001:10001
+VOLUME /var/lib/martlet
+EXPOSE 2379 2380
+CMD ["kvserver"]

@@ -1,0 +1,84 @@
+"""Installs the packages into a Debian root without Swift: put, watch, lease, backup and a crash report.
+
+    bare_debian.py ROOT PACKAGES
+"""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from containers import example, logs_on_failure, run
+from processes import free_ports, running, wait_for
+
+MAX_INSTALLED_BYTES = 150_000_000
+root, packages = (Path(argument).resolve() for argument in sys.argv[1:3])
+client, peer = free_ports(2)
+INSIDE = [
+    "chroot", str(root), "env", "-i", "PATH=/usr/sbin:/usr/bin", "DEBIAN_FRONTEND=noninteractive",
+    f"MARTLET_ENDPOINTS=127.0.0.1:{client}",
+]
+AS_MARTLET = [*INSIDE, "setpriv", "--reuid=martlet", "--regid=martlet", "--clear-groups"]
+
+
+def shell(script: str, prefix: list[str] = INSIDE, **options: object) -> str:
+    return run(*prefix, "bash", "-euo", "pipefail", "-c", script, **options)
+
+
+def unit_setting(unit: str, name: str) -> str:
+    return re.search(rf"^{name}=(.*)", (root / "usr/lib/systemd/system" / unit).read_text(), re.MULTILINE)[1]
+
+
+def install() -> int:
+    (root / "packages").mkdir(exist_ok=True)
+    run("mount", "--bind", "-o", "ro", packages, root / "packages")
+    run("mount", "-t", "proc", "proc", root / "proc")
+    shell("apt-get update && apt-get install -y --no-install-recommends /packages/martlet_*.deb")
+    assert shell("find / -xdev -name 'libswift*' -o -name 'libFoundation*'") == ""
+    size = int(shell("dpkg-query -W -f '${Installed-Size}' martlet")) * 1024
+    assert size < MAX_INSTALLED_BYTES, size
+    return size
+
+
+def use() -> None:
+    shell("kvctl endpoint health --wait 60s && kvctl put /app/greeting hello")
+    with running([*INSIDE, "kvctl", "watch", "/app/", "--prefix", "--rev", "1"], "watch.log"):
+        assert wait_for(lambda: "hello" in Path("watch.log").read_text())
+        lease = shell("kvctl lease grant 5").split()[1]
+        shell(f"kvctl put /app/leased value --lease {lease}")
+        assert wait_for(lambda: "PUT\n/app/leased\nvalue\nDELETE\n/app/leased" in Path("watch.log").read_text())
+    assert shell("kvctl get --prefix /app/").split() == ["/app/greeting", "hello"]
+    assert "kvagent version" in shell("kvagent --version")
+    backup = ". /etc/default/martlet-backup; " + unit_setting("martlet-backup.service", "ExecStart")
+    assert "saved at /var/backups/martlet/martlet-" in shell(backup, AS_MARTLET)
+
+
+def resolve(report: str) -> None:
+    assert "Program crashed" in report and ".swift" not in report, report
+    shell("apt-get install -y --no-install-recommends /packages/martlet-dbgsym_*.deb")
+    (root / "crash.log").write_text(report)
+    resolved = shell(example("deployment.md", "symbolize"))
+    assert re.search(r"SelectableEventLoop\S* at \S+/SelectableEventLoop.swift:[1-9]", resolved), resolved
+    other_build = re.sub(r" [0-9a-f]{40} ", " " + "0" * 40 + " ", report)
+    result = subprocess.run([*INSIDE, "martlet-symbolize"], input=other_build, capture_output=True, text=True)
+    assert result.returncode == 1 and "from the same build" in result.stderr, result
+
+
+with tempfile.TemporaryDirectory() as directory, logs_on_failure():
+    os.chdir(directory)
+    installed_bytes = install()
+    settings = root / "etc/martlet/martlet.yaml"
+    for default, port in (2379, client), (2380, peer):
+        settings.write_text(settings.read_text().replace(f"localhost:{default}", f"127.0.0.1:{port}"))
+    unit = [unit_setting("martlet.service", "Environment"), *unit_setting("martlet.service", "ExecStart").split()]
+    with running([*AS_MARTLET, "env", *unit], "kvserver.log") as server:
+        use()
+        server.send_signal(signal.SIGSEGV)
+        assert wait_for(lambda: "Backtrace took" in Path("kvserver.log").read_text())
+    resolve(Path("kvserver.log").read_text())
+    assert "the data stays in /var/backups/martlet" in shell("apt-get purge -y martlet")
+    assert list(root.glob("var/backups/martlet/*.snap")) and not (root / "usr/bin/kvserver").exists()
+print(f"bare Debian: {installed_bytes / 1e6:.0f} MB installed; put, watch, lease, backup and crash report passed")

@@ -1,0 +1,245 @@
+"""Runs the manifests and the procedures of docs/guides/kubernetes.md on a real control plane.
+
+    kubernetes.py IMAGE base|tls
+"""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from containers import REPOSITORY, Container, Image, Network, example, logs_on_failure, run
+from kubelet import CORE, SEARCH, ZONES, Cluster, Object, Probes
+
+MANIFESTS = Path("Packaging/kubernetes")
+# `kubectl exec` needs a real kubelet.
+PREAMBLE = """kubectl() {
+    if [ "${3-}" = exec ]; then sh "$4.exec" "${@:6}"; else command kubectl "$@"; fi
+}
+"""
+
+
+def guide(name: str) -> str:
+    return run("bash", "-euo", "pipefail", "-c", PREAMBLE + example("kubernetes.md", name))
+
+
+def edit(file: str, old: str, new: str) -> None:
+    path = MANIFESTS / file
+    assert old in path.read_text(), f"{file} has no {old}"
+    path.write_text(path.read_text().replace(old, new))
+
+
+def until(condition: Callable[[], object], what: str) -> None:
+    deadline = time.monotonic() + 180
+    while not condition():
+        assert not cluster.incidents, "\n".join(cluster.incidents)
+        assert time.monotonic() < deadline, f"timed out waiting until {what}"
+        time.sleep(0.3)
+
+
+def kvctl(*arguments: str, pod: str = "martlet-0") -> str:
+    return run(*cluster.containers[pod].sandbox, "kvctl", *arguments)
+
+
+def members() -> dict[str, Object]:
+    return {name: pod for name, pod in cluster.pods().items() if re.fullmatch(r"martlet-\d", name)}
+
+
+def ready() -> list[str]:
+    return [
+        name for name, pod in members().items() if "deletionTimestamp" not in pod["metadata"]
+        and any((c["type"], c["status"]) == ("Ready", "True") for c in pod["status"].get("conditions", []))
+    ]
+
+
+def expect_voters(count: int) -> None:
+    def voters() -> list[str]:
+        listed = json.loads(kvctl("member", "list", "-w", "json"))["members"]
+        return sorted(member.get("name", "") for member in listed if not member.get("isLearner"))
+
+    names = [f"martlet-{number}" for number in range(count)]
+    until(lambda: ready() == list(members()) == names and voters() == names, f"{count} members are ready and vote")
+
+
+def check_validation(variant: str) -> None:
+    rendered = run("kubectl", "kustomize", MANIFESTS / variant)
+    apply = ["kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "-"]
+    run(*apply, input=rendered)
+    for old, new, complaint in [
+        ("minReadySeconds", "minReadySecond", "unknown field"),
+        ("allowPrivilegeEscalation: false", "allowPrivilegeEscalation: true", "PodSecurity"),
+    ]:
+        result = subprocess.run(apply, input=rendered.replace(old, new), capture_output=True, text=True, check=False)
+        assert result.returncode != 0 and complaint in result.stderr, result
+
+
+def check_placement() -> None:
+    assert sorted(ZONES[pod["spec"]["nodeName"]] for pod in members().values()) == ["a", "b", "c"]
+    pod = members()["martlet-0"]
+    spec = pod["spec"]["containers"][0]
+    limit = int(spec["resources"]["limits"]["memory"].removesuffix("Gi")) << 30
+    assert limit >= 3 * int(cluster.environment(pod)["MARTLET_QUOTA_BACKEND_BYTES"]) + (128 << 20)
+    assert spec["securityContext"]["readOnlyRootFilesystem"]
+
+
+@contextlib.contextmanager
+def writes(variant: str) -> Iterator[None]:
+    """Writes through the client Service. Every acknowledged write must then be on every member."""
+    pod = members()["martlet-0"]
+    mounts = {"/etc/martlet/client": (Path(f"secrets/{pod['metadata']['uid']}/client-tls").resolve(), True)}
+    variables = cluster.environment(pod)
+    variables["MARTLET_ENDPOINTS"] = f"{variables['SCHEME']}://martlet.martlet.svc:2379"
+    client = Container(image, "client", network.add_host(), variables, mounts if variant == "tls" else {}, None, SEARCH)
+    acknowledged: dict[str, float] = {}
+    failed: list[str] = []
+    done = threading.Event()
+
+    def write() -> None:
+        while not done.wait(0.1):
+            key = f"/load/{time.time_ns()}"
+            result = client.execute("kvctl", "put", key, "value")
+            if result.returncode == 0:
+                acknowledged[key] = time.monotonic()
+            else:
+                failed.append(result.stderr)
+
+    writer = threading.Thread(target=write, daemon=True)
+    writer.start()
+    try:
+        yield
+    finally:
+        done.set()
+        writer.join()
+    assert len(acknowledged) > 3 * len(failed), failed
+    for name in members():
+        assert set(acknowledged) <= set(kvctl("get", "--prefix", "/load/", "--keys-only", pod=name).split())
+    times = list(acknowledged.values())
+    pause = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
+    print(f"  {len(times)} writes acknowledged, {len(failed)} failed, none lost; longest pause {pause:.1f} s")
+
+
+def rolling_restart(variant: str) -> None:
+    before = members()
+    with writes(variant):
+        edit("base/kustomization.yaml", "newTag: 0.1.0", "newTag: next")
+        script = example("kubernetes.md", "upgrade").replace("kubernetes/base", f"kubernetes/{variant}")
+        with subprocess.Popen(["bash", "-ec", PREAMBLE + script], stdout=subprocess.DEVNULL) as rollout:
+            fewest = 3
+            while rollout.poll() is None:
+                fewest = min(fewest, len(ready()))
+                time.sleep(0.3)
+        assert (rollout.returncode, fewest) == (0, 2), (rollout.returncode, fewest)
+        expect_voters(3)
+    for name, pod in members().items():
+        assert pod["spec"]["containers"][0]["image"] == "martlet:next"
+        assert pod["status"]["podIP"] != before[name]["status"]["podIP"]
+
+
+def backup() -> None:
+    guide("backup")
+    [job] = [container for name, container in cluster.containers.items() if name.startswith("martlet-backup-now")]
+    file = re.search(r"Snapshot saved at (\S+)", Path(f"{job.name}.log").read_text())[1]
+    summary = json.loads(run(*job.sandbox, "kvctl", "snapshot", "status", file, "-w", "json"))
+    assert summary["totalKey"] >= len(kvctl("get", "--prefix", "/load/", "--keys-only").split()) > 0
+
+
+def eviction() -> None:
+    def evict(name: str) -> int:
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        return cluster.request("POST", f"{CORE}/pods/{name}/eviction", body)[0]
+
+    old = members()["martlet-2"]["metadata"]["uid"]
+    # With no node to go to, the evicted member stays away.
+    run("kubectl", "cordon", *ZONES)
+    until(lambda: evict("martlet-2") == 201, "the budget allows one eviction")
+    assert evict("martlet-1") == 429
+    until(lambda: members().get("martlet-2", {}).get("metadata", {}).get("uid", old) != old, "the pod is gone")
+    run("kubectl", "uncordon", *ZONES)
+    expect_voters(3)
+
+
+def lost_volume() -> None:
+    def member_id() -> str:
+        return re.search(r"(\w+), started, martlet-1,", kvctl("member", "list"))[1]
+
+    old, old_pod = member_id(), cluster.containers["martlet-1"]
+    with writes("base"):
+        guide("discard")
+        until(lambda: cluster.containers["martlet-1"] is not old_pod, "the pod is created again")
+        until(lambda: "member replace" in Path("martlet-1.log").read_text(), "the member names the remedy")
+        pod = members()["martlet-1"]
+        spec = pod["spec"]["containers"][0]
+        probes = Probes(spec, pod["status"]["podIP"])
+        assert probes.passes(spec["livenessProbe"]) and not probes.passes(spec["readinessProbe"])
+        guide("replace")
+        expect_voters(3)
+    assert member_id() != old
+
+
+def scaling() -> None:
+    with writes("base"):
+        edit("base/statefulset.yaml", "replicas: 3", "replicas: 4")
+        edit("base/statefulset.yaml", ':2380"', ":2380,\\\n              " + example("kubernetes.md", "entry").strip())
+        edit("base/kustomization.yaml", "STATE=new", "STATE=existing")
+        guide("grow")
+        expect_voters(4)
+        edit("base/statefulset.yaml", "replicas: 4", "replicas: 3")
+        cluster.removed.add("martlet-3")
+        guide("shrink")
+        expect_voters(3)
+
+
+def check_tls() -> None:
+    def connects(port: int, *certificate: str) -> bool:
+        url = f"https://martlet-1.martlet-members.martlet.svc:{port}"
+        flags = ["env", "-u", "MARTLET_CERT", "-u", "MARTLET_KEY", *certificate]
+        command = [*flags, "kvctl", "--endpoints", url, "--command-timeout=2s", "get", "--prefix", "/"]
+        return cluster.containers["martlet-0"].execute(*command).returncode == 0
+
+    client = ["MARTLET_CERT=/etc/martlet/client/tls.crt", "MARTLET_KEY=/etc/martlet/client/tls.key"]
+    assert connects(2379, *client) and not connects(2379)
+    assert "martlet-client" not in Path("martlet-1.log").read_text()
+    assert not connects(2380, *client)
+    until(lambda: "martlet-client" in Path("martlet-1.log").read_text(), "the peer port logs the rejected name")
+
+
+def exercise(variant: str) -> None:
+    shutil.copytree(REPOSITORY / MANIFESTS, MANIFESTS)
+    if variant == "tls":
+        guide("certificates")
+    guide("install" if variant == "base" else "install-tls")
+    check_validation(variant)
+    expect_voters(3)
+    check_placement()
+    steps: list[tuple[str, Callable[[], None]]] = [("rolling upgrade", lambda: rolling_restart(variant))]
+    steps += [("backup job", backup)]
+    if variant == "tls":
+        steps += [("mTLS", check_tls)]
+    else:
+        steps += [("eviction", eviction), ("lost volume", lost_volume), ("scaling", scaling)]
+    for name, step in steps:
+        print(f"kubernetes {variant}: {name}", flush=True)
+        step()
+    assert not cluster.incidents, "\n".join(cluster.incidents)
+
+
+image, network = Image(sys.argv[1]), Network()
+with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+    os.chdir(directory)
+    os.environ["KUBECACHEDIR"] = directory
+    with logs_on_failure():
+        cluster = Cluster(stack, image, network)
+        try:
+            exercise(sys.argv[2])
+        except Exception:
+            print(*cluster.incidents, sep="\n")
+            raise
+print(f"kubernetes {sys.argv[2]}: passed")
