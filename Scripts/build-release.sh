@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds kvserver, kvctl and kvagent to be given to others, into .build-release: they run without Swift on the machine, and kvserver is compiled by what a
-# training run says of it. 10 to 20 minutes on 2 cores; nothing, if nothing has changed.
+# training run says of it. About 55 CPU-minutes, or over half an hour on 2 cores; nothing, if nothing has changed.
 #   Scripts/build-release.sh
-#   Scripts/build-release.sh --incremental         # recompile only what changed, with the last build's profile; not for a release
+#   Scripts/build-release.sh --incremental [PROGRAM]   # recompile only what changed, with the last build's profile; not for a release
 #   Scripts/cluster.sh up --bin .build-release     # three nodes of it
 # Beside `swift build -c release`: up to 10 % more puts, transactions and reads (docs/internals/decisions.md has the figures).
 set -euo pipefail
@@ -83,20 +83,21 @@ runtime=$(find "$toolchain/lib/clang" -name "libclang_rt.profile-$(uname -m).a" 
 # Nothing loads these programs as libraries, so they export nothing and the linker can drop unused code.
 # The build ID connects a crash report to the debug symbols.
 build_guided() {
-    build guided "kvserver kvctl kvagent" --static-swift-stdlib -Xswiftc -use-ld=lld \
+    local programs=${1:-kvserver kvctl kvagent} program
+    build guided "$programs" --static-swift-stdlib -Xswiftc -use-ld=lld \
         -Xlinker -z -Xlinker keep-text-section-prefix -Xlinker -z -Xlinker pack-relative-relocs \
         -Xlinker --no-export-dynamic -Xlinker --build-id=sha1 \
         -Xswiftc -Xfrontend -Xswiftc -ir-profile-use="$work/profile"
-    install "$work"/guided/release/{kvserver,kvctl,kvagent} "$out"
+    for program in $programs; do install "$work/guided/release/$program" "$out"; done
     # What writes a crash's backtrace is looked for beside a program that has Swift's library in itself.
     cp "$toolchain/libexec/swift/linux/swift-backtrace-static" "$out/swift-backtrace"
-    say "in $out after $((SECONDS / 60)) minutes: kvserver, kvctl, kvagent, and swift-backtrace, which belongs beside them"
+    say "in $out after $((SECONDS / 60)) minutes: $programs, and swift-backtrace, which belongs beside them"
 }
 
 if [ "${1-}" = --incremental ]; then
     [ -e "$work/profile" ] || { say "--incremental needs the profile of an earlier build; run Scripts/build-release.sh first" >&2; exit 1; }
     rm -f "$out/stamp"
-    build_guided
+    build_guided "${2-}"
     exit
 fi
 
@@ -109,7 +110,7 @@ mkdir -p "$work/profiles"
 : >"$log"
 Scripts/install-packages.sh
 
-say "1 of 3: a build that counts, 4 to 8 minutes on 2 cores (log: $log)"
+say "1 of 3: a build that counts, about 15 minutes on 2 cores (log: $log)"
 Benchmarks/build-tools.sh --load-only
 # The driver knows the flag, but hands it on for single files only.
 build instrumented "kvserver kvctl" -Xswiftc -Xfrontend -Xswiftc -ir-profile-generate \
@@ -119,7 +120,7 @@ say "2 of 3: training on three nodes, half a minute"
 train
 "$toolchain/bin/llvm-profdata" merge -o "$work/profile" "$work"/profiles/*.profraw >>"$log" 2>&1
 
-say "3 of 3: the build that the profile guides, 4 to 8 minutes"
+say "3 of 3: the build that the profile guides, about 20 minutes"
 rm -rf "$work"/{instrumented,cluster,profiles}
 build_guided
 echo "$now" >"$out/stamp"

@@ -2,7 +2,7 @@
 # Makes a Debian package: kvserver, kvctl and kvagent with units, settings, manual pages and completions.
 # Prints its path. Beside it are martlet-dbgsym, with the debug symbols, and a CycloneDX SBOM.
 #   Scripts/package.sh [--bin DIR] [--out DIR]
-# --bin DIR   take the programs that are there instead of building them (Scripts/build-release.sh: 10 to 20 minutes)
+# --bin DIR   take the programs that are there instead of building them (Scripts/build-release.sh: over half an hour)
 # --out DIR   where the package is written (default: .build-release)
 # Needs dpkg-dev and python3.
 set -euo pipefail
@@ -86,6 +86,9 @@ mkdir -p "$work/debian"
 printf 'Source: martlet\n\nPackage: martlet\nArchitecture: any\n' >"$work/debian/control"
 libraries=$(cd "$work" && dpkg-shlibdeps -O --ignore-missing-info root/usr/bin/* 2>"$work/warnings") ||
     { cat "$work/warnings" >&2; exit 1; }
+
+# It does not know that packed relocations need glibc 2.36.
+if [[ $(readelf -d "$bin/kvserver") == *"(RELR)"* ]]; then libraries+=", libc6 (>= 2.36)"; fi
 
 version=$("$bin/kvserver" --version | cut -d ' ' -f 2)
 architecture=$(dpkg --print-architecture)
