@@ -26,6 +26,8 @@ struct BoundsTests {
         "raft.noOpByteCount", "raft.noOpDigest",
         // That of each member's program, which operators change.
         "supportedVersion",
+        // Drawn for each member, in `Scenario.priorities`.
+        "placement.leaderPriority",
     ]
 
     @Test("each number that a member is set up with differs from world to world")

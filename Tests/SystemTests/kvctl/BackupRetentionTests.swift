@@ -45,7 +45,7 @@ struct BackupRetentionTests {
         try files.createDirectory(atPath: path(name(7)), withIntermediateDirectories: false)
         let others: Set<String> = Set(foreign.keys).union([name(6), name(7)])
         // These go: a download abandoned long ago, and an old revision dated by a wrong clock.
-        files.createFile(
+        _ = files.createFile(
             atPath: path(".martlet-backup-2e.part"), contents: content,
             attributes: [.modificationDate: Date(timeIntervalSinceNow: -25 * 3600)])
         try content.write(to: URL(filePath: path(name(4_000_000_000))))
