@@ -41,7 +41,11 @@ final class PeerLink {
     private var endpointIndex = 0
     /// Only a refusal at the URL that worked last shows that the process is gone.
     private var lastWorkingIndex = 0
-    var endpoint: Endpoint { endpoints[endpointIndex] }
+    /// The URL that the peer itself gave last, if it is not among `endpoints`. It is tried after them.
+    private var announced: Endpoint?
+    var endpoint: Endpoint {
+        endpointIndex < endpoints.count ? endpoints[endpointIndex] : announced ?? endpoints[0]
+    }
     private let dialer: PeerDialer
     private var loop: SocketLoop { dialer.loop }
     /// What is said when a connection is open; it changes.
@@ -117,6 +121,22 @@ final class PeerLink {
     }
 
     // MARK: - Connecting
+
+    /// Takes note of the URL in the peer's hello. Otherwise a member could stay behind for ever:
+    ///
+    /// 1. The peer's URL is updated, and this member does not apply that yet.
+    /// 2. The peer restarts at its new URL, and becomes the leader.
+    /// 3. This member's responses go to the old URL, so it never learns that the update committed.
+    func noteAnnounced(_ url: Endpoint) {
+        // A failure over TLS never leads to a plaintext connection.
+        guard !endpoints.contains(url), url.isSecure || !endpoints[0].isSecure else { return }
+        announced = url
+    }
+
+    private func tryNextEndpoint() {
+        endpointIndex = (endpointIndex + 1) % (endpoints.count + (announced == nil ? 0 : 1))
+        retry()
+    }
 
     func connect() {
         guard !isClosed else { return }
@@ -205,8 +225,7 @@ final class PeerLink {
             logger.info("the peer isn't running: its port refuses connections")
             report(.processGone)
         }
-        endpointIndex = (endpointIndex + 1) % endpoints.count
-        retry()
+        tryNextEndpoint()
     }
 
     private func broke(_ channel: Channel) {
@@ -220,7 +239,7 @@ final class PeerLink {
             attempts = 0
             connect()  // At once: a refusal now is evidence.
         } else {
-            retry()
+            tryNextEndpoint()
         }
     }
 

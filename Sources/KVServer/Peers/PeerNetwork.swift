@@ -82,6 +82,9 @@ final class PeerNetwork {
                 record: { [weak self] member in self?.directoryRecord(member) },
                 greeted: { [weak self] hello in
                     if let record = hello.record { self?.deliver(.directoryRecord(record)) }
+                    if let url = try? Endpoint(hello.url, flag: "a peer URL") {
+                        self?.link(to: hello.sender)?.noteAnnounced(url)
+                    }
                 },
                 isRemoved: { [weak self] member in self?.removedIDs.contains(member) ?? false },
                 join: { [weak self] urls in self?.answer(toJoinerAt: urls) },
