@@ -99,16 +99,9 @@ struct BackupDirectory {
     }
 
     private func entries() throws(CommandFailure) -> [String] {
-        guard let directory = FileIO.withPath(path.rawBytes, { opendir($0) }) else {
+        guard let names = FileIO.names(inDirectory: path.rawBytes) else {
             throw FileIO.failure("can't list", path)
         }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while let entry = readdir(directory) {
-            // An entry is only as long as its name, so it must not be copied as a whole.
-            let name = UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!
-            names.append(String(cString: name.assumingMemoryBound(to: CChar.self)))
-        }
-        return names
+        return names.map { String(decoding: $0, as: UTF8.self) }
     }
 }

@@ -68,18 +68,7 @@ struct FileTree {
 
     private mutating func list(_ folder: Folder, in root: [UInt8], _ waiting: inout [Folder]) {
         let path = Self.join(root, folder.path)
-        guard let directory = FileIO.withPath(path, { opendir($0) }) else {
-            return fail("can't read", path)
-        }
-        defer { closedir(directory) }
-        var names: [[UInt8]] = []
-        while let entry = readdir(directory) {
-            // The C library ends the name with a zero within the field.
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) {
-                Array($0.prefix { $0 != 0 })
-            }
-            if name != [Self.dot], name != [Self.dot, Self.dot] { names.append(name) }
-        }
+        guard var names = FileIO.names(inDirectory: path) else { return fail("can't read", path) }
         // A ConfigMap in a container: the files are links into a folder that `..data` names, and
         // what begins like it belongs to the machinery.
         if names.contains(Array("..data".utf8)) {
