@@ -131,6 +131,10 @@ final class ReplicaLoop: @unchecked Sendable {
     /// The data directory that a member is known with; empty if it never ran.
     func directoryID(of member: MemberID) -> [UInt8] { replica.directoryID(of: member) }
 
+    var placement: MemberPlacement { replica.placement }
+
+    func placement(of peer: MemberID) -> MemberPlacement? { replica.placement(of: peer) }
+
     /// How far each peer is behind; empty unless this member leads.
     var peerLags: [MemberID: ReplicationLag.Lag] {
         let (commitIndex, time): (LogIndex, Microseconds) = (replica.commitIndex, now)

@@ -28,7 +28,7 @@ struct MemberMetrics {
         add(status, to: &text)
         addSizes(status, to: &text)
         addTraffic(service, to: &text)
-        addPlacement(status, to: &text)
+        addPlacement(to: &text)
         Self.add(replica.callCounts, to: &text)
         text.add(.exportedSpans, tracer?.exportedSpans)
         text.add(.droppedSpans, tracer?.droppedSpans)
@@ -90,8 +90,8 @@ struct MemberMetrics {
         text.add(.peerRoundTrips, meters.map { (["To": $0.id], $0.meter.roundTrips) })
     }
 
-    private func addPlacement(_ status: MemberStatus, to text: inout MetricsText) {
-        let own: MemberPlacement = status.placements[status.id] ?? MemberPlacement()
+    private func addPlacement(to text: inout MetricsText) {
+        let own: MemberPlacement = replica.placement
         text.add(.leaderPriority, [(["zone": own.zone], UInt64(own.leaderPriority))])
         let lags: [(labels: MetricsText.Labels, lag: ReplicationLag.Lag)] =
             replica.peerLags.sorted { $0.key < $1.key }.map { id, lag in

@@ -319,8 +319,6 @@ public struct MemberStatus: Sendable {
     public var removedIDs: [MemberID] = []
     /// Whether its disk has no room for more of the log.
     public var isDiskFull = false
-    /// Its own zone and leader priority, and those that its peers have announced.
-    public var placements: [MemberID: MemberPlacement] = [:]
     /// How much longer it leads because an operator chose it; nil if it does not.
     public var leaderHoldMicroseconds: Microseconds?
 

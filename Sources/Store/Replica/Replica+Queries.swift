@@ -45,9 +45,15 @@ extension Replica {
             rulesVersion: node.store.rules.version, alarms: node.store.alarms,
             members: node.store.members,
             removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isShortOfRoom,
-            placements: node.placements.announcements.mapValues(\.placement)
-                .merging([node.id: node.settings.placement]) { $1 },
             leaderHoldMicroseconds: preference.holdEnd(node).map { $0 - node.now })
+    }
+
+    /// This member's zone and leader priority.
+    public var placement: MemberPlacement { node.settings.placement }
+
+    /// What a peer last announced; nil if it has announced nothing.
+    public func placement(of peer: MemberID) -> MemberPlacement? {
+        node.placements.announcements[peer]?.placement
     }
 
     /// The present state of the map, for reading on with a large range.
