@@ -10,7 +10,7 @@ import Replica
 ///
 /// `@unchecked Sendable`: used on its loop only.
 final class FenceSender: @unchecked Sendable {
-    /// Also bounds how long a returning member of the source cluster can serve.
+    /// Short, because a returning member of the source cluster serves until it is reached.
     private static let retryPause: TimeAmount = .milliseconds(250)
 
     private var plan: FencingPlan
