@@ -258,11 +258,11 @@ final class EtcdService: GRPCService {
         let session = session(of: connection)
         outbox.noteUnsentBytes(session)
         let tag = StreamTag(bits: tag)
-        switch tag.method {
-        case .range: unaryCalls.drained(tag)
+        switch ServedCall(tag.method) {
+        case .replica: unaryCalls.drained(tag)
         case .watch: session.watches[stream]?.drained()
-        case .observe: session.coordination[stream]?.drained()
-        default: break
+        case .coordination: session.coordination[stream]?.drained()
+        case .keepAlive, .local, .auth, .valueCheck, .healthWatch, .snapshot, nil: break
         }
     }
 
