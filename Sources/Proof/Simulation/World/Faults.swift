@@ -181,6 +181,11 @@ extension World {
         member.disk.rot(file, sector: sector)
     }
 
+    /// Whether a majority of these voters has undamaged disks, so that a run can end with it healed.
+    private func isMajorityWhole(of voters: [MemberID]) -> Bool {
+        voters.count { !members[Int($0) - 1].isDamaged } > voters.count / 2
+    }
+
     /// Whether enough disks are left in every configuration that somebody goes by: some members may have been
     /// removed.
     private func isMajorityWhole(without victim: Member) -> Bool {
@@ -343,7 +348,8 @@ extension World {
             record.setRole(.voter, of: learner)
         } else if record.members.count > 1,
             faults.random.chance(record.members.count > 5 ? 800 : 350),
-            let victim = faults.random.pick(voters.count > 1 ? voters + learners : learners)
+            let victim = faults.random.pick(voters.count > 1 ? voters + learners : learners),
+            isMajorityWhole(of: voters.filter { $0 != victim })
         {
             change = "remove n\(victim)"
             call = (.remove, victim)

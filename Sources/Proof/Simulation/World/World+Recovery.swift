@@ -274,7 +274,8 @@ extension World {
             }
             return """
                 n\(position + 1) \(process.replica.role) term \(process.replica.term) last \
-                \(process.replica.lastIndex) commit \(process.replica.commitIndex)
+                \(process.replica.lastIndex) commit \(process.replica.commitIndex) voters \
+                \(process.replica.configuration.voters)
                 """
         }.joined(separator: "; ")
     }
@@ -328,7 +329,7 @@ extension World {
         guarded { () throws(Violation) in
             let living = clients.oracle.leases.living
             guard living.isEmpty || scenario.machine.jumps else {
-                throw Violation("LeaseOracle", "leases \(living) never end")
+                throw Violation("LeaseOracle", "leases \(living) never end: \(summaryOfHealed)")
             }
             let serving = healed.map { members[$0] }.filter(isServing)
             var states: [[UInt8]] = []
