@@ -34,6 +34,10 @@ protocol ClientConnection: AnyObject {
 
     /// Answers with one message and status OK.
     func sendUnary(_ stream: StreamID, _ message: [UInt8])
+    /// Whether messages are converted to another format. A streamed message in pieces must then go
+    /// through `measureMessage` before `beginMessage`, because its converted size is sent first.
+    var isTranscoding: Bool { get }
+    func measureMessage(_ stream: StreamID, _ piece: [UInt8])
     /// Begins a message whose bytes come with `continueMessage`. `finish` ends a unary answer.
     @discardableResult
     func beginMessage(_ stream: StreamID, byteCount: Int) -> Bool
@@ -60,7 +64,10 @@ extension ClientConnection {
     func finish(_ stream: StreamID, _ status: GRPCStatus) { finish(stream, status, trailers: []) }
 }
 
-extension GRPCServerConnection: ClientConnection {}
+extension GRPCServerConnection: ClientConnection {
+    var isTranscoding: Bool { false }
+    func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {}
+}
 
 /// Bytes between this member and its gRPC clients.
 struct ClientTraffic {

@@ -3,8 +3,12 @@ import KVCore
 
 /// A watch stream's large message that is sent in steps, and the messages that wait behind it.
 struct WatchBacklog {
-    /// The rest of the message that has begun, the next piece last.
+    /// The rest of the current message, the next piece last.
     private var pieces: [[UInt8]] = []
+    /// The pieces that a transcoding connection must measure before the message begins.
+    private var unmeasured: [[UInt8]] = []
+    /// The size of the current message, until it has begun.
+    private var byteCount: Int?
     private var waiting: ArraySlice<WatchMessage> = []
 
     var isEmpty: Bool { pieces.isEmpty && waiting.isEmpty }
@@ -17,17 +21,33 @@ struct WatchBacklog {
     ) {
         var sent: Int = 0
         while sent < byteLimit {
-            if let piece = pieces.popLast() {
+            if let piece = unmeasured.popLast() {
+                connection.measureMessage(stream, piece)
+                sent += piece.count
+            } else if let count = byteCount.take() {
+                connection.beginMessage(stream, byteCount: count)
+            } else if let piece = pieces.popLast() {
                 connection.continueMessage(stream, piece)
                 sent += piece.count
-            } else if let message = waiting.popFirst() {
-                connection.beginMessage(stream, byteCount: message.byteCount)
-                pieces = message.rest.reversed() + [message.head]
-                // A slice keeps the elements that were removed from its front.
-                if waiting.startIndex >= waiting.count { waiting = Array(waiting)[...] }
+            } else if let message = takeOldest() {
+                if message.rest.isEmpty {
+                    connection.sendMessage(stream, message.head)
+                    sent += message.head.count
+                } else {
+                    pieces = message.rest.reversed() + [message.head]
+                    byteCount = message.byteCount
+                    if connection.isTranscoding { unmeasured = pieces }
+                }
             } else {
                 return
             }
         }
+    }
+
+    private mutating func takeOldest() -> WatchMessage? {
+        let message: WatchMessage? = waiting.popFirst()
+        // A slice keeps the elements that were removed from its front.
+        if waiting.startIndex >= waiting.count { waiting = Array(waiting)[...] }
+        return message
     }
 }

@@ -9,6 +9,7 @@ import Replica
 final class WatchStream: ReplicaWatcher {
     /// Unsent bytes at which a stream is held back; its client catches up from history.
     private static let maxUnsentBytes = 1 << 20
+    private static let stepBytes: Int = 256 << 10
     private static let stepInterval: TimeAmount = .microseconds(100)
 
     private let stream: StreamID
@@ -74,7 +75,7 @@ final class WatchStream: ReplicaWatcher {
             step = nil
             guard session.connection.tag(of: stream) != nil else { return }
             if hasDrained {
-                backlog.send(Self.maxUnsentBytes, on: stream, of: session.connection)
+                backlog.send(Self.stepBytes, on: stream, of: session.connection)
                 outbox.add(session)
                 outbox.send()
             }
@@ -84,9 +85,12 @@ final class WatchStream: ReplicaWatcher {
 
     private var hasDrained: Bool { session.connection.unsentBytes(stream) <= drainedBytes }
 
-    /// The stream is about to end, which it cannot do within a message.
+    /// The stream is about to end, and a gRPC status cannot be sent within a message. Converting the
+    /// rest for a JSON client would hold the loop, so its connection is closed in that case.
     func sendBacklog() {
-        guard session.connection.tag(of: stream) != nil else { return }
+        guard session.connection.tag(of: stream) != nil, !session.connection.isTranscoding else {
+            return
+        }
         backlog.send(.max, on: stream, of: session.connection)
     }
 

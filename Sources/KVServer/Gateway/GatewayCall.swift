@@ -11,11 +11,13 @@ import NIOHTTP1
 final class GatewayCall: ClientConnection {
     private static let stream = StreamID(1)
 
-    private enum State {
+    private enum State: Equatable {
         /// Nothing was answered yet.
         case unanswered
-        /// A message is on its way, piece by piece.
+        /// A unary response is on its way, piece by piece.
         case inMessage
+        /// So is a message of a stream, which lacks this many bytes of protobuf.
+        case inResult(missingBytes: Int)
         /// Messages of a stream were sent, and more may follow.
         case streaming
         case over
@@ -28,8 +30,8 @@ final class GatewayCall: ClientConnection {
     private let drainedBytes: Int
     private var state = State.unanswered
     private var pieces: MessageInPieces
-    /// The JSON so far of a stream's message that comes in pieces. It is sent as one chunk.
-    private var result: (text: [UInt8], missingBytes: Int)?
+    /// The size so far of the JSON of a stream's message that is being measured.
+    private var measuredBytes: Int = 0
     private var tag: UInt64 = 0
     /// Whether more waits than `drainedBytes`, and the service will be told when it doesn't.
     private var awaitsDrain = false
@@ -134,29 +136,42 @@ final class GatewayCall: ClientConnection {
             finish(stream, Self.untranslatable(error), trailers: [])
             return false
         }
-        sendResult(chunk)
-        return true
-    }
-
-    private static let resultStart: [UInt8] = Array("{\"result\":".utf8)
-
-    /// Many clients take a chunk for a document, others a line: it is both.
-    private func sendResult(_ chunk: consuming [UInt8]) {
-        chunk.append(contentsOf: "}\n".utf8)
+        chunk += Self.resultEnd
         if state == .unanswered { outlet.begin() }
         state = .streaming
         send(chunk)
+        return true
+    }
+
+    /// Many clients take a chunk for a document, others a line: each result is both.
+    private static let resultStart: [UInt8] = Array("{\"result\":".utf8)
+    private static let resultEnd: [UInt8] = Array("}\n".utf8)
+
+    var isTranscoding: Bool { true }
+
+    func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {
+        guard isOpen else { return }
+        var text: [UInt8] = []
+        guard (try? pieces.append(piece, to: &text)) != nil else { return reset(stream) }
+        measuredBytes += text.count
     }
 
     func beginMessage(_ stream: StreamID, byteCount: Int) -> Bool {
         guard isOpen else { return false }
-        guard !method.isServerStreaming else {
-            pieces = MessageInPieces(response)
-            result = (Self.resultStart, missingBytes: byteCount)
+        if state == .unanswered { outlet.begin() }
+        guard method.isServerStreaming else {
+            state = .inMessage
             return true
         }
-        outlet.begin()
-        state = .inMessage
+        var end: [UInt8] = []
+        guard (try? pieces.end(to: &end)) != nil else {
+            reset(stream)
+            return false
+        }
+        let total: Int = Self.resultStart.count + measuredBytes + end.count + Self.resultEnd.count
+        (pieces, measuredBytes) = (MessageInPieces(response), 0)
+        state = .inResult(missingBytes: byteCount)
+        send(Self.resultStart, as: .first(totalBytes: total))
         return true
     }
 
@@ -171,18 +186,17 @@ final class GatewayCall: ClientConnection {
         return true
     }
 
-    /// Sends the JSON of a unary response's piece at once, and that of a stream's message at its end.
     private func transcode(_ bytes: [UInt8]) throws(WireError) {
-        guard var (text, missingBytes) = result.take() else {
-            var text: [UInt8] = []
-            try pieces.append(bytes, to: &text)
-            return send(text)
-        }
+        var text: [UInt8] = []
         try pieces.append(bytes, to: &text)
-        missingBytes -= bytes.count
-        guard missingBytes == 0 else { return result = (text, missingBytes) }
+        guard case .inResult(let missingBytes) = state else { return send(text) }
+        guard bytes.count == missingBytes else {
+            state = .inResult(missingBytes: missingBytes - bytes.count)
+            return send(text, as: .middle)
+        }
         try pieces.end(to: &text)
-        sendResult(text)
+        (pieces, state) = (MessageInPieces(response), .streaming)
+        send(text + Self.resultEnd, as: .last)
     }
 
     func finish(
@@ -201,13 +215,14 @@ final class GatewayCall: ClientConnection {
             guard status.code == .ok, (try? pieces.end(to: &text)) != nil else {
                 return reset(stream)
             }
-            outlet.send(text)
+            outlet.send(text, as: .whole)
             outlet.end()
+        case .inResult: return reset(stream)
         case .streaming:
             if status.code != .ok {
                 var chunk: [UInt8] = []
                 GatewayError(status, detail: detail).streamJSON.append(to: &chunk)
-                outlet.send(chunk + [UInt8(ascii: "\n")])
+                outlet.send(chunk + [UInt8(ascii: "\n")], as: .whole)
             }
             outlet.end()
         }
@@ -226,8 +241,8 @@ final class GatewayCall: ClientConnection {
 
     // MARK: - The connection
 
-    private func send(_ bytes: [UInt8]) {
-        outlet.send(bytes)
+    private func send(_ bytes: [UInt8], as part: ChunkPart = .whole) {
+        outlet.send(bytes, as: part)
         if outlet.unsentBytes > drainedBytes { awaitsDrain = true }
     }
 

@@ -18,9 +18,9 @@ protocol GatewayOutlet: AnyObject {
 
     /// Answers as a whole.
     func respond(_ status: HTTPResponseStatus, json: [UInt8])
-    /// Begins an answer that comes in pieces, each of which is sent as one.
+    /// Begins an answer that comes in chunks, or in WebSocket messages.
     func begin()
-    func send(_ bytes: [UInt8])
+    func send(_ bytes: [UInt8], as part: ChunkPart)
     func flush()
     func end()
     /// Closes the connection, so that the client knows that the answer isn't complete.

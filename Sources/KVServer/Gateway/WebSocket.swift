@@ -104,15 +104,23 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     var unsentBytes: Int { context?.channel.unsentBytes ?? 0 }
 
     func respond(_ status: HTTPResponseStatus, json: [UInt8]) {
-        send(json)
+        send(json, as: .whole)
         end()
     }
 
     func begin() {}
 
-    func send(_ bytes: [UInt8]) {
+    /// The parts of a chunk become the fragments of one message (RFC 6455 section 5.4).
+    func send(_ bytes: [UInt8], as part: ChunkPart) {
+        guard !isOver else { return }
         // The end of a line says nothing here.
-        if !isOver { write(.text, bytes.last == UInt8(ascii: "\n") ? bytes.dropLast() : bytes) }
+        func trimmed() -> [UInt8] { bytes.last == UInt8(ascii: "\n") ? bytes.dropLast() : bytes }
+        switch part {
+        case .whole: write(.text, trimmed())
+        case .first: write(.text, bytes, isFinal: false)
+        case .middle: write(.continuation, bytes, isFinal: false)
+        case .last: write(.continuation, trimmed())
+        }
     }
 
     func flush() { context?.flush() }
@@ -125,9 +133,9 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     func abort() { context?.close(promise: nil) }
 
-    private func write(_ opcode: WebSocketOpcode, _ bytes: [UInt8]) {
+    private func write(_ opcode: WebSocketOpcode, _ bytes: [UInt8], isFinal: Bool = true) {
         guard let context else { return }
-        let frame = WebSocketFrame(fin: true, opcode: opcode, data: ByteBuffer(bytes: bytes))
+        let frame = WebSocketFrame(fin: isFinal, opcode: opcode, data: ByteBuffer(bytes: bytes))
         context.write(wrapOutboundOut(frame), promise: nil)
     }
 

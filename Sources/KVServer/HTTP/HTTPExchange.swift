@@ -1,6 +1,14 @@
 import NIOCore
 import NIOHTTP1
 
+/// Which part of a chunk some bytes are. Nothing else may be sent between the parts of one chunk.
+enum ChunkPart: Equatable {
+    case whole
+    case first(totalBytes: Int)
+    case middle
+    case last
+}
+
 /// A request's answer: in one piece with `respond`, or in many with `begin`, `send` and `end`.
 /// Belongs to the connection's event loop. What is sent when the client is gone is dropped.
 final class HTTPExchange {
@@ -82,6 +90,21 @@ final class HTTPExchange {
     func send(_ bytes: [UInt8]) {
         guard head.method != .HEAD, !bytes.isEmpty else { return }
         write(.body(.byteBuffer(ByteBuffer(bytes: bytes))))
+    }
+
+    /// Sends a chunk that may be too large to hold in memory.
+    func send(_ bytes: [UInt8], as part: ChunkPart) {
+        // HTTP/1.0 and HTTP/2 have no chunks.
+        guard part != .whole, head.version == .http1_1, head.method != .HEAD, !isFinished,
+            let encoder = try? context.pipeline.syncOperations.context(
+                handlerType: HTTPResponseEncoder.self)
+        else { return send(bytes) }
+        var buffer = ByteBuffer()
+        if case .first(let total) = part { buffer.writeString(String(total, radix: 16) + "\r\n") }
+        buffer.writeBytes(bytes)
+        if part == .last { buffer.writeString("\r\n") }
+        // This bypasses the encoder, which would make a chunk of each part.
+        encoder.write(NIOAny(buffer), promise: nil)
     }
 
     /// Sends what was given so far.

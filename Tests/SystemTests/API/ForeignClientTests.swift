@@ -52,6 +52,12 @@ struct ForeignClientTests {
         try expectOK("websocket_streams.py", cluster, 1)
     }
 
+    @Test("a large watch message is one chunk, line or WebSocket message", .needs(.pythonClients))
+    func largeWatchMessage() async throws {
+        let cluster = try await startedCluster()
+        try expectOK("large_watch_message.py", cluster, 1)
+    }
+
     @Test("grpcio sees every code and text", .needs(.pythonClients), arguments: 0..<3)
     func grpcio(member: Int) async throws {
         let cluster = try await startedCluster()
