@@ -50,18 +50,13 @@ struct MinHeap<Value: Comparable> {
         }
     }
 
-    /// Drops what is no longer wanted; O(n).
-    mutating func removeAll(where isUnwanted: (Item) -> Bool) {
-        let kept = items.filter { !isUnwanted($0) }
-        items.removeAll(keepingCapacity: true)
-        for item in kept { push(item.key, item.value) }
-    }
-
     /// Examines `count` items, from where the last call stopped, and drops the unwanted ones.
+    ///
+    /// It moves towards the root and never stays at a place, so that a removal is O(1) on average.
     mutating func sweep(_ count: Int, where isUnwanted: (Item) -> Bool) {
         for _ in 0..<count where !items.isEmpty {
-            if sweepIndex >= items.count { sweepIndex = 0 }
-            if isUnwanted(items[sweepIndex]) { _ = remove(at: sweepIndex) } else { sweepIndex += 1 }
+            sweepIndex = (sweepIndex == 0 ? items.count : min(sweepIndex, items.count)) - 1
+            if isUnwanted(items[sweepIndex]) { _ = remove(at: sweepIndex) }
         }
     }
 

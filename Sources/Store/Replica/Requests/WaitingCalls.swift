@@ -38,6 +38,8 @@ struct WaitingCalls<Call> {
 
     /// Groups that are kept on top of as many as there are calls.
     private static var sweepSlack: Int { 64 }
+    /// Groups that are examined for each new one beyond that.
+    private static var sweptGroups: Int { 8 }
 
     init(firstNumber: UInt64) { slots = NumberedRing(firstNumber: firstNumber) }
 
@@ -64,10 +66,7 @@ struct WaitingCalls<Call> {
         deadlines.push(deadline, group)
         guard deadlines.count > 2 * count + Self.sweepSlack else { return }
         Bound.deadlinesSwept.reached()
-        // A copy: the heap can't be changed by a look at the whole.
-        var kept = deadlines
-        kept.removeAll { $0.value.first { slots[$0] != nil } == nil }
-        deadlines = kept
+        deadlines.sweep(Self.sweptGroups) { $0.value.first { slots[$0] != nil } == nil }
     }
 
     subscript(number: UInt64) -> Call? { slots[number]?.call }
