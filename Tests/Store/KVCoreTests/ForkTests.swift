@@ -7,7 +7,7 @@ import Testing
 @Suite("Work that leaves the event loop")
 struct ForkTests {
     private func filled() -> Member {
-        let member = Member()
+        let member = Member.remembering()
         for lease in Int64(1)...30 { member.grant(lease, ttl: 100 - lease) }
         for number in 0..<300 { member.put("k\(number)", lease: number < 100 ? 1 : 0) }
         return member
@@ -51,6 +51,51 @@ struct ForkTests {
         #expect(encodeSnapshot(view) == before)
     }
 
+    /// Applies an entry if it is small enough for the event loop.
+    private func isInline(
+        _ member: Member, _ kind: EntryKind, _ body: [UInt8], reason: String? = nil
+    ) throws -> Bool {
+        let extras = EntryExtras(reason: reason.map { Array($0.utf8) }, address: [])
+        let envelope = try Envelope(
+            decoding: Envelope.encode(
+                kind: kind, origin: Origin(member: 1, boot: 1, sequence: 1), time: 1,
+                extras: extras.encode()[...], body: body[...]))
+        member.index += 1
+        return member.store.apply(envelope, index: member.index, term: 1, .nothing, keyLimit: 99)
+            != nil
+    }
+
+    @Test("a confirmed commit of a range counts the pending changes that it is compared with")
+    func pendingChanges() throws {
+        let member = filled()
+        #expect(member.provisional(2, .deleteRange(deleteRequest("k", end: "l"))).error == nil)
+        let range = txnRequest(then: [.deleteRange(deleteRequest("x", end: "y"))])
+        #expect(try !isInline(member, .provisional, leaseTransaction(3, range)))
+        let key = TxnRequest(putRequest("x", "v"))
+        #expect(try isInline(member, .provisional, leaseTransaction(3, key)))
+    }
+
+    @Test("dropping a large deletion from the change history counts, by age and by size")
+    func droppedChanges() throws {
+        var limits = StoreLimits()
+        limits.quotaBytes = 4 << 20
+        let member = Member.remembering(limits)
+        for number in 0..<300 { member.put("k\(number)") }
+        member.put("martlet/history/kept/", "50")
+        member.ask(.deleteRange, encoded(deleteRequest("k", end: "kA").encode), because: "old")
+        var through: [UInt8] = []
+        through.append(littleEndian: member.store.revision)
+        #expect(try !isInline(member, .forget, through))
+
+        func put(_ key: String) -> [UInt8] { encoded(putRequest(key, "v").encode) }
+        #expect(try isInline(member, .put, put("a"), reason: "there is room"))
+        member.put("b", String(repeating: "x", count: 340_000), because: "nearly full")
+        #expect(member.store.keptBeginning == 0)
+        #expect(try !isInline(member, .put, put("a"), reason: "new"))
+        #expect(try !isInline(member, .put, put("kept/a")))
+        #expect(try isInline(member, .put, put("a")))
+    }
+
     @Test("a read-only transaction takes the branch of its own revision", arguments: [0, 1])
     func lateComparison(version: Int64) throws {
         let member = filled()
@@ -69,9 +114,14 @@ struct ForkTests {
         #expect(try large?.encodeAll(on: member.store.takeView()) == expected)
     }
 
-    @Test("hashes and lease lists are the same when computed later, whatever happened since")
+    @Test("hashes, leases and wills are the same when computed later, whatever happened since")
     func computedResponses() throws {
         let member = filled()
+        #expect(member.provisional(2, .put(putRequest("p", "v"))).error == nil)
+        for lease in Int64(1)...20 {
+            #expect(member.will(lease, TxnRequest(putRequest("w", "v"))).error == nil)
+        }
+        member.revoke(20)
         func prepare(_ bounds: RangeBounds) throws -> [PreparedResponse] {
             let header = ResponseHeader(revision: member.store.revision)
             return [
@@ -80,6 +130,8 @@ struct ForkTests {
                     UInt64($0.grantedSeconds)
                 },
                 try member.store.appendingKeys(ofLease: 1, to: [1, 2], within: bounds),
+                try member.store.willsResponse(
+                    WillsRequest(), header: header, for: nil, within: bounds),
             ]
         }
         let (direct, deferred) = (try prepare(.unbounded), try prepare(.nothing))
@@ -95,7 +147,9 @@ struct ForkTests {
             readers.start(1, large, on: member.store.takeView())
             var message: [UInt8] = []
             while let step = try readers.step(1, visits: 7, bytes: 100) {
-                if case .bytes(let bytes, _) = step { message += bytes }
+                guard case .bytes(let bytes, _) = step else { continue }
+                #expect(bytes.count <= 100)
+                message += bytes
             }
             #expect(message == expected)
         }

@@ -6,7 +6,7 @@ import Testing
 @testable import KVCore
 
 /// Bytes of a message that wraps a transaction for a lease.
-private func leaseTransaction(_ lease: Int64, _ txn: TxnRequest?) -> [UInt8] {
+func leaseTransaction(_ lease: Int64, _ txn: TxnRequest?) -> [UInt8] {
     var body: [UInt8] = []
     WireWriter.appendInt64(1, lease, to: &body)
     if let txn {

@@ -31,6 +31,14 @@ extension Store {
         return count
     }
 
+    /// Also of the pending changes, if the transaction writes a range: each is compared with it.
+    func keyCount(ofProvisional request: borrowing LeaseTransaction) -> Int {
+        guard let transaction = request.transaction else { return 0 }
+        let ranges: [KeyRange] = transaction.writtenRanges
+        let compared: Int = ranges.allSatisfy(\.isSingle) ? 0 : memory.wills.changedKeys.count
+        return keyCount(of: transaction) + compared * ranges.count
+    }
+
     /// Of the attached keys, and of the last wills.
     func keyCount(ofLeases ids: [Int64]) -> Int {
         ids.reduce(0) { count, id in
@@ -40,5 +48,43 @@ extension Store {
             return count + attached + will.changes.count
                 + (transaction.map { keyCount(of: $0) } ?? 0)
         }
+    }
+
+    /// Assumed for the values that an entry replaces, beyond as much as it writes.
+    private static let replacedBytes: UInt64 = 64 << 10
+
+    /// Whether the change history is so full that keeping this entry would remove more than `limit`
+    /// old changes: even a small put can push out a large revision. This is an estimate.
+    @inline(never)
+    func displacesKeptChanges(moreThan limit: Int, _ entry: ArraySlice<UInt8>) -> Bool {
+        let needed: UInt64 = memory.kept.byteCount + 2 * UInt64(entry.count) + Self.replacedBytes
+        let room: UInt64 = rules.quotaBytes / KeptHistory.shareOfQuota
+        return needed > room && mayKeep(Envelope(again: entry))
+            && memory.kept.hasMore(than: limit, inOldestBytes: needed - room)
+    }
+
+    /// False for ordinary writes, which must stay inline however long the history remains full.
+    private func mayKeep(_ envelope: Envelope) -> Bool {
+        func isKept(_ range: KeyRange) -> Bool {
+            range.isSingle ? memory.keptPrefixes.entry(for: range.start) != nil : keepsPrograms
+        }
+        if envelope.hasReason { return true }
+        let body: ArraySlice<UInt8> = envelope.body
+        let written: [KeyRange]?
+        switch envelope.kind {
+        case .put: written = try? [KeyRange(key: PutRequest(decoding: body).key, rangeEnd: [])]
+        case .deleteRange:
+            written = (try? DeleteRangeRequest(decoding: body)).map {
+                [KeyRange(key: $0.key, rangeEnd: $0.rangeEnd)]
+            }
+        case .txn: written = try? TxnRequest(decoding: body).writtenRanges
+        case .provisional:
+            written = try? LeaseTransaction(decoding: body).transaction?.writtenRanges
+        case .leaseRevoke, .leaseExpiry: return keepsPrograms || memory.willBytes > 0
+        case .noop, .compact, .leaseGrant, .leaseCheckpoint, .alarm, .auth, .memberAttributes,
+            .clusterVersion, .configuration, .memberReport, .forget, .purge, .will:
+            return false
+        }
+        return written?.contains(where: isKept) ?? false
     }
 }

@@ -18,8 +18,9 @@ extension Store {
         return result
     }
 
-    /// Applies an entry, unless its ranges and leases hold more keys than `keyLimit`. Then nothing
-    /// changes and the result is nil: the caller applies it to a `fork`, on another thread.
+    /// Applies an entry, unless its ranges and leases hold more keys than `keyLimit`, or it pushes
+    /// more changes than that out of the change history. Then nothing changes and the result is nil:
+    /// the caller applies it to a `fork`, on another thread.
     public mutating func apply(
         _ envelope: Envelope, index: UInt64, term: UInt64, _ bounds: RangeBounds, keyLimit: Int
     ) -> ApplyResult? {
@@ -55,6 +56,8 @@ extension Store {
         _ envelope: Envelope, term: UInt64, _ bounds: RangeBounds, _ keyLimit: Int
     ) throws(EtcdError) -> ApplyResult.Outcome? {
         let (kind, body) = (envelope.kind, envelope.body)
+        let mayBeKept: Bool = memory.wantsAllChanges || envelope.hasReason || memory.willBytes > 0
+        if mayBeKept, displacesKeptChanges(moreThan: keyLimit, envelope.entry) { return nil }
         let rights = isAuthEnabled ? try rights(of: envelope) : nil
         switch kind {
         case .noop:
@@ -84,7 +87,7 @@ extension Store {
             let request = try decoding { () throws(WireError) in
                 try LeaseTransaction(decoding: body)
             }
-            guard request.transaction.map({ keyCount(of: $0) }) ?? 0 <= keyLimit else { return nil }
+            guard keyCount(ofProvisional: request) <= keyLimit else { return nil }
             let outcome = try applyProvisional(request, by: envelope.entry, rights, bounds)
             combine(kind, body)
             return .txn(outcome)
@@ -98,7 +101,7 @@ extension Store {
         case .forget:
             guard hasMemory, body.count == 8 else { throw .malformedEntry }
             let through: Int64 = body.withUnsafeBytes { $0.integer(at: 0) }
-            guard memory.kept.count(through: through) <= keyLimit else { return nil }
+            if memory.kept.hasMore(than: keyLimit, through: through) { return nil }
             memory.kept.forget(through: through)
             combine(kind, body)
             return .forgotten

@@ -40,9 +40,32 @@ struct KeptHistory {
         return self
     }
 
-    /// The number of changes up to a revision, without deletions.
-    func count(through revision: Int64) -> Int {
-        byRevision.reader.liveCount(leads: .min...revision)
+    /// Whether more than `limit` changes are from this revision or older. The tree's counts cannot
+    /// tell, because they omit deletions.
+    func hasMore(than limit: Int, through revision: Int64) -> Bool {
+        hasMore(than: limit) { $0.modRevision <= revision }
+    }
+
+    /// Whether freeing so many bytes removes more than `limit` changes. Only whole revisions are removed.
+    func hasMore(than limit: Int, inOldestBytes bytes: UInt64) -> Bool {
+        var (freed, revision): (UInt64, Int64) = (0, 0)
+        return hasMore(than: limit) { record in
+            defer { (freed, revision) = (freed + record.logicalBytes, record.modRevision) }
+            return freed < bytes || record.modRevision == revision
+        }
+    }
+
+    /// Whether a condition holds for more than `limit` changes in a row, from the oldest on.
+    private func hasMore(than limit: Int, while holds: (VersionStorage) -> Bool) -> Bool {
+        guard count > limit else { return false }
+        var found: Int = 0
+        let start = UnsafeRawBufferPointer(start: nil, count: 0)
+        byRevision.reader.scan(from: TreePosition(lead: 0, bytes: start)) { record in
+            guard holds(record) else { return false }
+            found += 1
+            return found <= limit
+        }
+        return found > limit
     }
 
     /// The newest kept change of a key.

@@ -1,7 +1,7 @@
 import EtcdWire
 
 extension ChangeNote {
-    fileprivate func append(_ field: UInt32, to out: inout [UInt8]) {
+    func append(_ field: UInt32, to out: inout [UInt8]) {
         let message = WireWriter.beginMessage(field, to: &out)
         WireWriter.appendUInt64(1, time, to: &out)
         for (field, text) in [(UInt32(2), user), (3, address), (4, reason)] {
@@ -75,75 +75,6 @@ extension Store {
             if !next.key.isEmpty { WireWriter.appendPresentBytes(4, next.key, to: &out) }
         }
         WireWriter.appendInt64(5, keptBeginning, to: &out)
-        return out
-    }
-
-    private func mayDo(_ transaction: [UInt8]?, _ rights: Rights?) -> Bool {
-        guard let rights, let transaction else { return true }
-        do {
-            try rights.check(TxnRequest(decoding: transaction[...]), in: leasedKeys.reader)
-            return true
-        } catch {
-            return false
-        }
-    }
-
-    /// Keys of a will that waits which are named.
-    private static let namedKeys = 20
-
-    /// `martletpb.WillsResponse`: what waits, by lease, and what ended, the newest last.
-    public func willsResponse(
-        _ request: WillsRequest = WillsRequest(), header: ResponseHeader, for principal: Principal?
-    ) throws(EtcdError) -> [UInt8] {
-        let rights = try self.rights(of: principal)
-        var out: [UInt8] = []
-        header.appendField(to: &out)
-        let filter = StagedValueFilter(rights, .everything)
-        // What a will writes, and for whom, concerns who may read it.
-        let wills: [(lease: Int64, will: LastWill)] =
-            request.lease == 0
-            ? memory.wills.sorted : memory.wills[request.lease].map { [(request.lease, $0)] } ?? []
-        for (lease, will) in wills
-        where will.changes.allSatisfy({ rights?.allow(.read, key: $0.key[...]) ?? true })
-            && !will.changes.contains(where: { filter?.hides(key: $0.key) ?? false })
-            && mayDo(will.transaction, rights)
-        {
-            let message = WireWriter.beginMessage(2, to: &out)
-            WireWriter.appendInt64(1, lease, to: &out)
-            will.note.append(2, to: &out)
-            WireWriter.appendInt64(3, leases[lease]?.grantedSeconds ?? 0, to: &out)
-            for change in will.changes.prefix(Self.namedKeys) {
-                WireWriter.appendPresentBytes(4, change.key[...], to: &out)
-            }
-            WireWriter.appendInt64(5, Int64(will.changes.count), to: &out)
-            WireWriter.appendBool(6, will.transaction != nil, to: &out)
-            for effect in request.lease == 0 ? [] : effects(of: will, lease: lease) {
-                let field = WireWriter.beginMessage(7, to: &out)
-                WireWriter.appendEnum(1, effect.kind.rawValue, to: &out)
-                WireWriter.appendPresentBytes(2, effect.key, to: &out)
-                if !effect.rangeEnd.isEmpty {
-                    WireWriter.appendPresentBytes(3, effect.rangeEnd, to: &out)
-                }
-                WireWriter.appendBool(4, effect.isConditional, to: &out)
-                WireWriter.endMessage(field, to: &out)
-            }
-            WireWriter.endMessage(message, to: &out)
-        }
-        guard request.lease == 0 else { return out }
-        for will in memory.wills.ended
-        where rights.map({ $0.isRoot || $0.name == will.note.user }) ?? true {
-            let message = WireWriter.beginMessage(3, to: &out)
-            WireWriter.appendInt64(1, will.lease, to: &out)
-            will.note.append(2, to: &out)
-            WireWriter.appendEnum(3, Int32(will.outcome.rawValue), to: &out)
-            WireWriter.appendUInt64(4, will.time, to: &out)
-            WireWriter.appendInt64(5, will.revision, to: &out)
-            WireWriter.appendInt64(6, Int64(will.restoredCount), to: &out)
-            for key in will.leftKeys { WireWriter.appendPresentBytes(7, key[...], to: &out) }
-            WireWriter.appendInt64(8, Int64(will.leftCount), to: &out)
-            WireWriter.appendString(9, will.failure, to: &out)
-            WireWriter.endMessage(message, to: &out)
-        }
         return out
     }
 }

@@ -117,7 +117,9 @@ struct WillTable: Sendable {
         if ended.count > EndedWill.limit { ended.removeFirst() }
     }
 
-    var sorted: [(lease: Int64, will: LastWill)] {
+    var sorted: [(lease: Int64, will: LastWill)] { Self.sorted(shards) }
+
+    static func sorted(_ shards: [[Int64: LastWill]]) -> [(lease: Int64, will: LastWill)] {
         shards.joined().map { ($0.key, $0.value) }.sorted { $0.lease < $1.lease }
     }
 }

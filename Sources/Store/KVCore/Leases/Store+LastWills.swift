@@ -224,7 +224,7 @@ extension Store {
 
 extension TxnRequest {
     /// What either branch may write.
-    fileprivate var writtenRanges: [KeyRange] {
+    var writtenRanges: [KeyRange] {
         var ranges: [KeyRange] = []
         forEachWrite { write in
             switch write {

@@ -85,7 +85,8 @@ extension Store {
         }
     }
 
-    private mutating func prepare(
+    /// Computes a small response at once, and any other from a view.
+    mutating func prepare(
         isSmall: Bool,
         _ compute: @escaping @Sendable (TreeView<LeaseOrder>) throws(EtcdError) -> [UInt8]
     ) throws(EtcdError) -> PreparedResponse {

@@ -40,6 +40,8 @@ public struct LargeResponse: Sendable {
     private var ranges: [LargeRange] = []
     private var rangesNeedingView = 0
     private var (nextPart, nextRange) = (0, 0)
+    /// How much of the next part is encoded, if that is `bytes`.
+    private var encodedCount: Int = 0
     private var isMeasured = false
     private var byteCount = 0
     /// Operations being measured: the index of each `begin`, and `byteCount` at that point.
@@ -179,7 +181,12 @@ public struct LargeResponse: Sendable {
         var out: [UInt8] = []
         while nextPart < parts.count {
             switch parts[nextPart] {
-            case .bytes(let bytes): out += bytes
+            case .bytes(let bytes):
+                let piece = bytes.dropFirst(encodedCount).prefix(max(0, limit - out.count))
+                out += piece
+                encodedCount += piece.count
+                guard encodedCount == bytes.count else { return .bytes(out, isLast: false) }
+                encodedCount = 0
             case .previous(let version):
                 guard out.count < limit else { return .bytes(out, isLast: false) }
                 version.storage.appendKeyValue(2, to: &out)

@@ -32,27 +32,30 @@ extension NodeState {
         _ call: MemoryCall, _ body: [UInt8], for request: RequestID, by principal: Principal?
     ) {
         do throws(EtcdError) {
-            respond(request, try answer(to: call, body, by: principal))
+            respond(request, with: try answer(to: call, body, by: principal))
         } catch {
             fail(request, error, detail: "")
         }
     }
 
-    private func answer(
+    private mutating func answer(
         to call: MemoryCall, _ body: [UInt8], by principal: Principal?
-    ) throws(EtcdError) -> [UInt8] {
+    ) throws(EtcdError) -> PreparedResponse {
         switch call {
         case .history:
             let request = try decoding(body, HistoryRequest.init)
             try store.check(request, by: principal)
-            return try store.historyResponse(
-                request, header: responseHeader, now: entryClock.wall(now: now), by: principal)
+            return .message(
+                try store.historyResponse(
+                    request, header: responseHeader, now: entryClock.wall(now: now), by: principal))
         case .changes:
-            return try store.changesResponse(
-                try decoding(body, ChangesRequest.init), header: responseHeader, by: principal)
+            return .message(
+                try store.changesResponse(
+                    try decoding(body, ChangesRequest.init), header: responseHeader, by: principal))
         case .wills:
             return try store.willsResponse(
-                try decoding(body, WillsRequest.init), header: responseHeader, for: principal)
+                try decoding(body, WillsRequest.init), header: responseHeader, for: principal,
+                within: settings.directRange)
         case .provisional, .will, .purge: preconditionFailure("\(call) becomes a log entry")
         }
     }

@@ -1,0 +1,101 @@
+import EtcdWire
+
+extension Store {
+    /// `martletpb.WillsResponse`: the pending wills by lease, then the ended ones, the newest last.
+    /// For one lease, it has that will alone, with its effects.
+    public mutating func willsResponse(
+        _ request: WillsRequest, header: ResponseHeader, for principal: Principal?,
+        within bounds: RangeBounds
+    ) throws(EtcdError) -> PreparedResponse {
+        let encoder = WillEncoder(rights: try rights(of: principal), leases: leases)
+        guard request.lease == 0 else {
+            var out: [UInt8] = []
+            header.appendField(to: &out)
+            if let will = memory.wills[request.lease], encoder.mayShow(will, leasedKeys.reader) {
+                encoder.append(
+                    will, lease: request.lease, effects(of: will, lease: request.lease), to: &out)
+            }
+            return .message(out)
+        }
+        // Not the whole table: sharing its index of keys would make the next write copy that.
+        let (shards, ended) = (memory.wills.shards, memory.wills.ended)
+        let visits: Int = shards.reduce(memory.wills.changedKeys.count) { $0 + $1.count }
+        let isSmall: Bool = visits <= bounds.visits && memory.wills.byteCount <= bounds.bytes
+        return try prepare(isSmall: isSmall) { leasedKeys in
+            var out: [UInt8] = []
+            header.appendField(to: &out)
+            for (lease, will) in WillTable.sorted(shards) where encoder.mayShow(will, leasedKeys) {
+                encoder.append(will, lease: lease, [], to: &out)
+            }
+            for will in ended where encoder.mayShow(will) { encoder.append(will, to: &out) }
+            return out
+        }
+    }
+}
+
+/// Encodes the wills that one caller may see. It holds no store, so any thread can use it.
+private struct WillEncoder: Sendable {
+    /// Keys that are listed for a pending will.
+    private static let namedKeys: Int = 20
+
+    private let rights: Rights?
+    private let filter: StagedValueFilter?
+    private let leases: LeaseTable
+
+    init(rights: Rights?, leases: LeaseTable) {
+        self.rights = rights
+        self.leases = leases
+        filter = StagedValueFilter(rights, .everything)
+    }
+
+    /// The caller must be allowed to read the pending changes, and to run the transaction.
+    func mayShow(_ will: LastWill, _ leasedKeys: TreeView<LeaseOrder>) -> Bool {
+        guard let rights else { return true }
+        let mayRead: Bool = will.changes.allSatisfy {
+            rights.allow(.read, key: $0.key[...]) && filter?.hides(key: $0.key) != true
+        }
+        guard mayRead, let transaction = will.transaction else { return mayRead }
+        return (try? rights.check(TxnRequest(decoding: transaction[...]), in: leasedKeys)) != nil
+    }
+
+    func mayShow(_ will: EndedWill) -> Bool {
+        rights.map { $0.isRoot || $0.name == will.note.user } ?? true
+    }
+
+    func append(_ will: LastWill, lease: Int64, _ effects: [WillEffect], to out: inout [UInt8]) {
+        let message = WireWriter.beginMessage(2, to: &out)
+        WireWriter.appendInt64(1, lease, to: &out)
+        will.note.append(2, to: &out)
+        WireWriter.appendInt64(3, leases[lease]?.grantedSeconds ?? 0, to: &out)
+        for change in will.changes.prefix(Self.namedKeys) {
+            WireWriter.appendPresentBytes(4, change.key[...], to: &out)
+        }
+        WireWriter.appendInt64(5, Int64(will.changes.count), to: &out)
+        WireWriter.appendBool(6, will.transaction != nil, to: &out)
+        for effect in effects {
+            let field = WireWriter.beginMessage(7, to: &out)
+            WireWriter.appendEnum(1, effect.kind.rawValue, to: &out)
+            WireWriter.appendPresentBytes(2, effect.key, to: &out)
+            if !effect.rangeEnd.isEmpty {
+                WireWriter.appendPresentBytes(3, effect.rangeEnd, to: &out)
+            }
+            WireWriter.appendBool(4, effect.isConditional, to: &out)
+            WireWriter.endMessage(field, to: &out)
+        }
+        WireWriter.endMessage(message, to: &out)
+    }
+
+    func append(_ will: EndedWill, to out: inout [UInt8]) {
+        let message = WireWriter.beginMessage(3, to: &out)
+        WireWriter.appendInt64(1, will.lease, to: &out)
+        will.note.append(2, to: &out)
+        WireWriter.appendEnum(3, Int32(will.outcome.rawValue), to: &out)
+        WireWriter.appendUInt64(4, will.time, to: &out)
+        WireWriter.appendInt64(5, will.revision, to: &out)
+        WireWriter.appendInt64(6, Int64(will.restoredCount), to: &out)
+        for key in will.leftKeys { WireWriter.appendPresentBytes(7, key[...], to: &out) }
+        WireWriter.appendInt64(8, Int64(will.leftCount), to: &out)
+        WireWriter.appendString(9, will.failure, to: &out)
+        WireWriter.endMessage(message, to: &out)
+    }
+}
