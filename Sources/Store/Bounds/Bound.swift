@@ -18,11 +18,11 @@ public enum Bound: Int, CaseIterable, Sendable {
     case endedLeases, endedKeys, trimmedVersions, snapshotBlock, sortedKeys, sortedRanges
     case inlineKeys
     case watchChanges, watchRow, watchStream, watchFanOut, watchFragment, watchKeys
-    case watchMatches, watchSuspended
+    case watchMatches, watchSuspended, watchPublishing, watchReview
     // Replica.
     case directRange, transactionOperations, parkedCalls, unsyncedBytes, unsentBytes, forwardFrame
     case recordedLeases, snapshotLogBytes, snapshotEntries, snapshotFrame, retainedEntries
-    case retainedBytes, tailBytes, watchCatchUp, leaseShards, preparedChanges, watchMessages
+    case retainedBytes, tailBytes, watchCatchUp, leaseShards, watchMessages
     case willShards
     // Queues, which are made shorter when most of what they hold is gone.
     case ringSetAside, ringShortened, tailShortened, inflightShortened, watchQueueShortened

@@ -30,6 +30,9 @@ struct NodeState: ~Copyable {
     var placements: PeerPlacements = PeerPlacements()
 
     var backgroundApply: BackgroundApply = BackgroundApply()
+    /// Set by `WatchManager` while the last entry's effect on the watchers takes more steps. The next
+    /// entry waits for it.
+    var awaitsWatchers: Bool = false
 
     /// Set by `RestoreSession`.
     var restoreGate: RestoreGate = RestoreGate()

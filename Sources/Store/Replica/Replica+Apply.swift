@@ -1,4 +1,3 @@
-import Bounds
 import KVCore
 import RaftCore
 
@@ -12,7 +11,9 @@ extension Replica {
         let keyLimit = keyLimit ?? node.settings.portions.inlineKeys
         // Terms only grow in a log. To ask for each entry's took 150 instructions.
         let isOneTerm = node.core.term(at: index) == node.store.appliedTerm
-        while !node.isStopping, !corruption.awaitsResync, node.store.appliedIndex < index {
+        while !node.isStopping, !corruption.awaitsResync, !node.awaitsWatchers,
+            node.store.appliedIndex < index
+        {
             let next = node.store.appliedIndex + 1
             guard let bytes = node.tail[next],
                 let term = isOneTerm ? node.store.appliedTerm : node.core.term(at: next)
@@ -67,7 +68,7 @@ extension Replica {
     @inline(__always)
     private mutating func announce(_ envelope: Envelope, _ result: ApplyResult) {
         let index = node.store.appliedIndex
-        watches.entryApplied(node)
+        watches.entryApplied(&node)
         react(to: result, index: index, term: node.store.appliedTerm)
         writes.complete(envelope, at: index, with: result, &node)
     }
@@ -78,13 +79,6 @@ extension Replica {
         guard node.backgroundApply.awaits(fork) else {
             return node.effects.append(.runStoreJob(StoreJob(discarding: store)))
         }
-        guard watches.prepare(changesOf: store) else {
-            Bound.preparedChanges.reached()
-            var fork = fork
-            fork.store = Parcel(store)
-            node.backgroundApply.waiting = fork
-            return
-        }
         node.backgroundApply.end()
         let number = node.store.changeCount
         node.store.adopt(&store)
@@ -93,6 +87,13 @@ extension Replica {
         announce(fork.envelope, fork.result)
         applyObserver?.end()
         apply(through: node.core.commitIndex)
+    }
+
+    /// Takes the watchers a step further, and goes on with the entries that waited for them.
+    mutating func stepWatches() {
+        let wasWaiting: Bool = node.awaitsWatchers
+        watches.step(&node)
+        if wasWaiting, !node.awaitsWatchers { apply(through: node.core.commitIndex) }
     }
 
     /// What follows from an entry besides the answer.
@@ -123,7 +124,7 @@ extension Replica {
         case .resync(let member): corruption.resync(member, node)
         case .nothing:
             if node.core.isLeader, term == node.core.term { leases.expirer.start(node) }
-        case .auth: watches.reviewPermissions(node)
+        case .auth: watches.reviewPermissions(&node)
         case .put, .deleteRange, .largeDeletion, .txn, .will, .forgotten, .purged, .failure: break
         }
     }
@@ -190,7 +191,7 @@ extension Replica {
         snapshots.installIncoming(mark, &node)
         if node.backgroundApply.isRunning { applyObserver?.end() }
         node.backgroundApply.end()
-        watches.storeReplaced(node)
+        watches.storeReplaced(&node)
         corruption.storeReplaced()
         reviewCorruption()
         reports.review(node)

@@ -195,7 +195,6 @@ public struct Replica: ~Copyable {
         deadline = min(deadline, min(announcer.nextDeadline, clusterVersion.nextDeadline(node)))
         deadline = min(deadline, min(corruption.nextDeadline, diskSpace.nextDeadline))
         deadline = min(deadline, min(reports.nextDeadline(node), retention.nextDeadline(node)))
-        deadline = min(deadline, node.backgroundApply.nextDeadline(now: node.now))
         deadline = min(deadline, preference.nextDeadline)
         return min(deadline, min(replicator.nextDeadline(node), drain.nextDeadline(node)))
     }
@@ -210,7 +209,7 @@ public struct Replica: ~Copyable {
             reads.pending.resume()
         }
         if node.now >= preference.nextDeadline { preference.review(&node) }
-        if let fork = node.backgroundApply.waiting.take() { forkApplied(fork) }
+        stepWatches()
         membership.promoteStaged(&node)
         clusterVersion.review(&node)
         reports.reportIfDue(&node)

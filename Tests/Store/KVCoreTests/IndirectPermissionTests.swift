@@ -175,6 +175,34 @@ struct IndirectPermissionTests {
         #expect(text.contains(Self.all + "x") && !text.contains(Self.secret))
     }
 
+    @Test("nobody catches up until a review in steps has ended all forbidden watches")
+    func reviewInSteps() {
+        let member = member()
+        #expect(member.apply(.put, Self.put("bob/a").body, by: "root").error == nil)
+        var portions = WatchPortions()
+        portions.visits = 2
+        var hub = WatchHub(revision: member.store.revision, portions: portions)
+        var (watch, deliveries) = (WatchCreateRequest(), [WatchDelivery]())
+        (watch.key, watch.startRevision) = ("bob/a".raw, 1)
+        for (stream, user) in ["bob", "root", "bob", "bob", "bob"].enumerated() {
+            _ = hub.create(
+                stream: UInt64(stream), watch, by: member.principal(user), store: member.store,
+                into: &deliveries)
+        }
+        member.change(
+            .revokePermission(
+                key: Array("bob/".utf8), rangeEnd: Array("bob0".utf8), role: Array("bob".utf8)))
+        deliveries = []
+        hub.closeStream(2)
+        hub.endForbidden(by: member.store, into: &deliveries)
+        while hub.catchUp(store: member.store, maxBytes: 1 << 20, into: &deliveries) == .more {
+            hub.step(store: member.store, into: &deliveries)
+        }
+        #expect(deliveries.map(\.stream) == [4, 3, 0, 1])
+        #expect(deliveries.map { describe($0).contains("canceled") } == [true, true, true, false])
+        #expect(hub.watcherCount == 1)
+    }
+
     @Test("a range that spans the rollouts is denied only while other users have some")
     func spanningRange() {
         let member = member()

@@ -203,13 +203,13 @@ struct WatchHistoryTests {
         ahead.put("a", "2")
         ahead.put("a", "3")
         watching.member.store = try decodeSnapshot(ahead.snapshot())
-        watching.hub.storeReplaced(revision: 4)
+        watching.storeReplaced()
         watching.catchUp()
         #expect(watching.take() == ["1/0@4 +a=2#3 +a=3#4"])
         for number in 4...6 { ahead.put("a", "\(number)") }
         ahead.compact(7)
         watching.member.store = try decodeSnapshot(ahead.snapshot())
-        watching.hub.storeReplaced(revision: 7)
+        watching.storeReplaced()
         watching.catchUp()
         #expect(watching.take() == ["1/0@7 canceled compact=7 '\(compactedText)'"])
     }

@@ -119,8 +119,9 @@ struct WatchModelTests {
             }
             guard step % 10 == 0 else { continue }
             [UInt8](key().raw).withUnsafeBytes { key in
-                var found: [Int64] = []
-                index.visit(key) { found.append($0.id) }
+                var groups: [[Watcher]] = []
+                index.appendGroups(of: key, to: &groups)
+                let found = groups.joined().map(\.id)
                 #expect(found.sorted() == watchers.filter { $0.range.contains(key) }.map(\.id))
             }
         }

@@ -46,7 +46,7 @@ struct WatchStepTests {
         let watching = suspended()
         watching.hub.pause(stream: 1)
         #expect(step(watching) == .synced)
-        if isReplaced { watching.hub.storeReplaced(revision: 2) }
+        if isReplaced { watching.storeReplaced() }
         watching.hub.resume(stream: 1)
         watching.catchUp()
         #expect(watching.take() == ["1/0@2 \(events(at: 2))"])
@@ -61,35 +61,101 @@ struct WatchStepTests {
         #expect(watching.take() == ["1/0@3 canceled compact=3 '\(compactedText)'"])
     }
 
-    @Test("all revisions of a fork are matched in steps, also for a watcher that joins meanwhile")
-    func prepared() {
-        let watching = Watching { $0.preparedChanges = 8 }
+    @Test("revisions are matched in steps, also for watchers that join meanwhile")
+    func manyChanges() {
+        let watching = Watching { $0.visits = 8 }
         watching.watch("k", end: "l")
         putAll(watching)
         putAll(watching)
-        var steps = 1
-        while !watching.hub.prepare(changesOf: watching.member.store) {
-            if steps == 4 { watching.watch("k", end: "l", stream: 2, start: 3) }
-            steps += 1
-        }
-        #expect(steps == 5)
-        #expect(watching.take() == ["1/0@1 created", "2/0@1 created"])
-        watching.publish()
-        #expect(watching.take() == ["1/0@3 \(events(at: 2)) \(events(at: 3))"])
+        watching.publishFirstStep()
+        watching.watch("k", end: "l", stream: 2, start: 3)
+        watching.watch("k", end: "l", stream: 3)
+        #expect(step(watching) == .more)
+        #expect(watching.take() == ["1/0@1 created", "2/0@3 created", "3/0@3 created"])
+        watching.finishSteps()
+        #expect(watching.take() == ["1/0@2 \(events(at: 2))", "1/0@3 \(events(at: 3))"])
         watching.catchUp()
         #expect(watching.take() == ["2/0@3 \(events(at: 3))"])
     }
 
-    @Test("watchers beyond the limit of matched events catch up")
+    /// Six streams watch one key, and a put has been published for so many steps.
+    private func fannedOut(steps: Int) -> Watching {
+        let watching = Watching { $0.visits = 2 }
+        for stream in 1...6 as ClosedRange<UInt64> { watching.watch("k", stream: stream) }
+        _ = watching.take()
+        watching.member.put("k")
+        watching.publishFirstStep()
+        for _ in 1..<steps { watching.step() }
+        #expect(watching.hub.isBusy == true)
+        return watching
+    }
+
+    @Test(
+        "streams that pause, close or cancel within a fan-out do not affect the others",
+        arguments: 1...5)
+    func interruptedFanOut(steps: Int) {
+        let watching = fannedOut(steps: steps)
+        watching.hub.pause(stream: 4)
+        watching.hub.closeStream(5)
+        watching.hub.sweep()
+        watching.hub.cancel(stream: 6, watchID: 0, into: &watching.deliveries)
+        watching.finishSteps()
+        #expect(watching.take().sorted() == (1...3).map { "\($0)/0@2 +k=v#2" } + ["6/0@2 canceled"])
+        watching.hub.resume(stream: 4)
+        watching.catchUp()
+        #expect(watching.take() == ["4/0@2 +k=v#2"])
+    }
+
+    @Test("progress waits for the end of a fan-out", arguments: 1...6)
+    func progressWaits(steps: Int) {
+        let watching = fannedOut(steps: steps)
+        watching.hub.progress(stream: 6, into: &watching.deliveries)
+        watching.finishSteps()
+        #expect(watching.take() == (1...6).map { "\($0)/0@2 +k=v#2" } + ["6/-1@2 progress"])
+    }
+
+    @Test("a store that is replaced within a fan-out gives each event once", arguments: 1...6)
+    func replacedInFanOut(steps: Int) throws {
+        let watching = fannedOut(steps: steps)
+        for value in ["w", "x"] {
+            watching.member.put("k", value)
+            watching.member.store = try decodeSnapshot(watching.member.snapshot())
+            watching.storeReplaced()
+        }
+        watching.finishSteps()
+        watching.catchUp()
+        let lines = watching.take()
+        for stream in 1...6 {
+            let events = lines.filter { $0.hasPrefix("\(stream)/") }
+                .flatMap { $0.split(separator: " ").dropFirst() }
+            #expect(events == ["+k=v#2", "+k=w#3", "+k=x#4"])
+        }
+    }
+
+    @Test("a round of progress reaches each remaining watcher once", arguments: 0..<8)
+    func progressRound(canceled: Int64) {
+        let watching = Watching { $0.visits = 3 }
+        for _ in 0..<8 { watching.watch("k", progressNotify: true) }
+        _ = watching.take()
+        watching.hub.notifyProgress(into: &watching.deliveries)
+        #expect(watching.deliveries.count == 3)
+        watching.hub.cancel(stream: 1, watchID: canceled, into: &watching.deliveries)
+        watching.finishSteps()
+        let others = watching.take().filter { !$0.hasPrefix("1/\(canceled)@") }
+        #expect(others.sorted() == (0..<8).filter { $0 != canceled }.map { "1/\($0)@1 progress" })
+    }
+
+    @Test("watchers catch up once the share of events is used up")
     func matchLimit() {
         let watching = Watching { $0.fanOutEvents = 30 }
         for stream in 1...3 as ClosedRange<UInt64> { watching.watch("k", end: "l", stream: stream) }
         _ = watching.take()
         putAll(watching)
+        putAll(watching)
         watching.publish()
-        #expect(watching.take().isEmpty)
+        #expect(watching.take() == (1...3).map { "\($0)/0@2 \(events(at: 2))" })
         watching.catchUp()
-        #expect(watching.take().sorted() == (1...3).map { "\($0)/0@2 \(events(at: 2))" })
+        #expect(watching.take().sorted() == (1...3).map { "\($0)/0@3 \(events(at: 3))" })
     }
 
     @Test("a large message is encoded without copying most of its events")

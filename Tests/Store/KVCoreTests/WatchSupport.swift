@@ -35,8 +35,18 @@ final class Watching {
 
     /// Publishes what was applied since the last time.
     func publish() {
-        hub.publish(changesOf: member.store, into: &deliveries)
+        publishFirstStep()
+        finishSteps()
     }
+
+    func publishFirstStep() { hub.publish(changesOf: member.store, into: &deliveries) }
+
+    /// Takes one step of unfinished work.
+    func step() { hub.step(store: member.store, into: &deliveries) }
+
+    func finishSteps() { while hub.needsStep { step() } }
+
+    func storeReplaced() { hub.storeReplaced(by: member.store, into: &deliveries) }
 
     func catchUp(maxBytes: Int = 1 << 20) {
         while hub.catchUp(store: member.store, maxBytes: maxBytes, into: &deliveries) == .more {}

@@ -85,7 +85,7 @@ extension BackgroundApplyTests {
     @Test("watchers that join or pause while the changes are matched get each event once")
     func watchers() throws {
         var settings = TestCluster.fastSettings
-        (settings.portions.inlineKeys, settings.portions.watches.preparedChanges) = (5, 1)
+        (settings.portions.inlineKeys, settings.portions.watches.visits) = (5, 1)
         let cluster = try TestCluster(size: 1, seed: 7, settings: settings)
         cluster.run(microseconds: 500_000)
         let keys = (0..<10).map { "k\($0)" }
@@ -94,17 +94,20 @@ extension BackgroundApplyTests {
         for stream in WatchStreamID(1)...3 { cluster.watch("k", stream: stream, on: 0) }
 
         let deletion = deleteAll(cluster, on: 0)
-        while cluster.nodes[0].running!.replica.node.backgroundApply.waiting == nil {
+        while !cluster.nodes[0].running!.replica.node.awaitsWatchers {
             try #require(cluster.responses[deletion] == nil)
             cluster.run(microseconds: 500)
         }
         cluster.watch("k", stream: 4, on: 0)
         cluster.deliver(.watchPaused(2), to: 0)
         cluster.deliver(.watchClosed(3), to: 0)
-        cluster.run(microseconds: 3_000)
-        #expect(cluster.watchedKeys(1).isEmpty, "nothing is delivered before reads can see it")
+        let put = cluster.put("k", "", on: 0)
+        cluster.run(microseconds: 10_000)
+        #expect(cluster.succeeded(deletion))
+        #expect(cluster.watchedKeys(1).isEmpty && cluster.responses[put] == nil)
         cluster.deliver(.watchResumed(2), to: 0)
-        cluster.run(microseconds: 100_000)
-        #expect([1, 2, 3, 4].map(cluster.watchedKeys) == [keys, keys, [], keys])
+        cluster.run(microseconds: 200_000)
+        #expect(cluster.succeeded(put))
+        #expect([1, 2, 3, 4].map(cluster.watchedKeys) == [keys + ["k"], keys + ["k"], [], ["k"]])
     }
 }

@@ -21,8 +21,8 @@ extension Scenario {
         if random.chance(80) { settings.maxUnsentBytes = random.draw(1...2_000) }
         if random.chance(100) { maxSortedKeys = random.draw(1...12) }
         if random.chance(500) { settings.portions.inlineKeys = random.draw(0...6) }
-        settings.portions.watches.preparedChanges = random.draw(1...4)
-        settings.portions.watches.sweptWatchers = settings.portions.watches.preparedChanges
+        settings.portions.watches.visits = random.draw(1...12)
+        settings.portions.watches.sweptWatchers = 1 + settings.portions.watches.visits % 4
         settings.portions.watches.fanOutEvents = random.draw(1...60)
         settings.portions.watches.sentMessages = random.draw(1...20)
         settings.portions.watches.sentBytes = random.draw(1...8_000)

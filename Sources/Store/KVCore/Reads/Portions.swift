@@ -23,8 +23,8 @@ public struct Portions: Equatable, Sendable {
 public struct WatchPortions: Equatable, Sendable {
     /// Changes of the history that one `catchUp` looks at, at most.
     public var changes = 16_384
-    /// Changes of a fork that one `prepare` matches with the watchers, at most.
-    public var preparedChanges = 16_384
+    /// Changes and watchers that one step of a publication, a review or a progress round visits.
+    public var visits: Int = 16_384
     /// Watchers of closed streams that one `sweep` frees, at most.
     public var sweptWatchers: Int = 2_048
     /// Bytes of events one watcher gets in a row while it catches up, unless one revision has more.
@@ -34,7 +34,7 @@ public struct WatchPortions: Equatable, Sendable {
     public var streamBytes = 1 << 20
     /// The same for all streams together. What is beyond it catches up, a little at a time.
     public var fanOutBytes = 64 << 20
-    /// The same as a number of events, except for those that `prepare` matches.
+    /// The same as a number of events. It is checked between revisions.
     public var fanOutEvents: Int = 1 << 18
     /// Messages that are encoded and sent in one step, and watchers that catch up in one.
     public var sentMessages: Int = 4_096

@@ -98,6 +98,9 @@ struct EventEncoder {
         previous = isVisible ? version.previous.flatMap { $0.isTombstone ? nil : $0 } : nil
     }
 
+    /// The size of what it has encoded.
+    var byteCount: Int { (plain?.count ?? 0) + (withPrevious?.count ?? 0) }
+
     /// The event as a watcher wants it.
     mutating func event(prevKV: Bool) -> [UInt8] {
         guard prevKV, let previous else {

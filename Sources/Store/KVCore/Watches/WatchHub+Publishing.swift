@@ -1,132 +1,166 @@
 import Bounds
 
-/// Matches new changes with the synced watchers, and delivers them.
+/// Matches new changes with the synced watchers, and delivers them, one revision at a time.
+///
+/// This can stop anywhere. Between two steps, watchers may be created or canceled, and streams paused.
 extension WatchHub {
-    /// How far some revisions have been matched with the watchers, whose `batch` holds the events.
+    /// How far the revision after `publishedRevision` has got. The watchers' `batch` holds its events.
     struct Matches {
-        let revisions: ClosedRange<Int64>
-        /// The number of the next change.
-        var next: Int
+        /// The numbers of its changes that are not completely matched; nil before it has begun.
+        var changes: Range<Int>?
+        /// The watchers of the first of those changes, as the index had them.
+        var groups: [[Watcher]] = []
+        var nextGroup: Int = 0
+        var nextSlot: Int = 0
+        /// The watchers that have events.
         var served: [Watcher] = []
-        /// Watchers that must catch up on these revisions instead. They are not in the index.
-        var falling: [Watcher] = []
+        var deliveredCount: Int = 0
         var byteCount: Int = 0
         var eventCount: Int = 0
     }
 
+    /// Copying this many bytes takes about as long as visiting a watcher.
+    private static let bytesPerVisit: Int = 256
+
     /// Takes note of a store's newest revision while nobody watches. `publish` would come to the same,
     /// but to lend it a store that is being changed costs a copy of it.
     public mutating func advance(to newRevision: Int64) {
-        precondition(watcherCount == 0, "watchers would miss what changed")
-        prepared = nil
-        revision = newRevision
-    }
-
-    /// Matches a bounded part of the revisions that only a fork has so far, so that `publish` has
-    /// little left to do. Nothing is delivered. Returns true once they are matched.
-    public mutating func prepare(changesOf fork: borrowing Store) -> Bool {
-        guard watcherCount > 0, fork.revision > revision else { return true }
-        var matches: Matches = prepared.take() ?? beginMatches(through: fork.revision, of: fork)
-        let end: Int = min(fork.history.end, matches.next + portions.preparedChanges)
-        let byteLimit: Int = matches.byteCount + portions.streamBytes
-        while matches.next < end, matches.byteCount < byteLimit {
-            matchNext(of: fork, &matches, eventLimit: .max)
-        }
-        let isDone: Bool = matches.next == fork.history.end
-        prepared = matches
-        return isDone
+        precondition(watcherCount == 0 && publishedRevision == revision, "watchers would miss it")
+        (revision, publishedRevision) = (newRevision, newRevision)
     }
 
     /// Delivers the changes that were made since the last call to the synced watchers. To be called
-    /// before any of them is compacted.
+    /// before any of them is compacted. If they take more than one step, the hub is busy afterwards.
     public mutating func publish(
         changesOf store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) {
-        while revision < store.revision {
-            var matches: Matches = prepared.take() ?? beginMatches(through: revision + 1, of: store)
-            let end: Int = store.history.firstNumber(atOrAfter: matches.revisions.upperBound + 1)
-            while matches.next < end {
-                matchNext(of: store, &matches, eventLimit: portions.fanOutEvents - publishedEvents)
+        precondition(review == nil, "the store must not change during a review")
+        revision = store.revision
+        var visits: Int = portions.visits
+        while publishedRevision < revision {
+            guard match(in: store, &visits), deliverMatches(&visits, into: &deliveries) else {
+                return Bound.watchPublishing.reached()
             }
-            finish(matches, into: &deliveries)
         }
     }
 
-    /// The owner has taken all deliveries, to hand them to those who pause streams.
+    /// Returns true once all changes of the revision are matched.
+    private mutating func match(in store: borrowing Store, _ visits: inout Int) -> Bool {
+        var changes: Range<Int> = matches.changes ?? nextChanges(in: store)
+        defer { matches.changes = changes }
+        while let number = changes.first {
+            guard visits > 0 else { return false }
+            let version: VersionStorage = store.history[number].version
+            if matches.groups.isEmpty {
+                version.withKey { index.appendGroups(of: $0, to: &matches.groups) }
+                visits -= 1
+            }
+            guard matches.groups.isEmpty || matchGroups(with: version, of: store, &visits) else {
+                return false
+            }
+            changes.removeFirst()
+        }
+        return true
+    }
+
+    private func nextChanges(in store: borrowing Store) -> Range<Int> {
+        let next: Int64 = publishedRevision + 1
+        let first: Int = store.history.firstNumber(atOrAfter: next)
+        precondition(
+            first < store.history.end && store.history[first].version.modRevision == next,
+            "revisions are published in order, each once, before their compaction")
+        return first..<store.history.firstNumber(atOrAfter: next + 1)
+    }
+
+    /// Returns true once all watchers of the change have its event, or must catch up on it.
+    private mutating func matchGroups(
+        with version: VersionStorage, of store: borrowing Store, _ visits: inout Int
+    ) -> Bool {
+        var encoder = EventEncoder(version, compactedRevision: store.compactedRevision)
+        while matches.nextGroup < matches.groups.count {
+            let group: [Watcher] = matches.groups[matches.nextGroup]
+            while matches.nextSlot < group.count {
+                guard visits > 0 else { return false }
+                visits -= 1 + match(group[matches.nextSlot], version, &encoder) / Self.bytesPerVisit
+                matches.nextSlot += 1
+            }
+            (matches.nextGroup, matches.nextSlot) = (matches.nextGroup + 1, 0)
+        }
+        visits -= encoder.byteCount / Self.bytesPerVisit
+        matches.groups.removeAll(keepingCapacity: true)
+        matches.nextGroup = 0
+        return true
+    }
+
+    /// Returns how many bytes it has copied.
+    private mutating func match(
+        _ watcher: Watcher, _ version: VersionStorage, _ encoder: inout EventEncoder
+    ) -> Int {
+        guard !watcher.isCanceled, watcher.wants(version) else { return 0 }
+        let hasRoom: Bool =
+            matches.byteCount < portions.fanOutBytes && publishedEvents < portions.fanOutEvents
+        guard hasRoom, !watcher.stream.isPaused else {
+            if !hasRoom { Bound.watchMatches.reached() }
+            fallBehind(watcher)
+            return 0
+        }
+        let isFirst: Bool = watcher.batch.isEmpty
+        if isFirst { matches.served.append(watcher) }
+        let event: [UInt8] = encoder.event(prevKV: watcher.prevKV)
+        watcher.batch.append(event, fragmentBytes: portions.fragmentBytes)
+        matches.byteCount += event.count
+        matches.eventCount += 1
+        return isFirst ? 0 : event.count
+    }
+
+    /// Returns true once the revision is published.
+    private mutating func deliverMatches(
+        _ visits: inout Int, into deliveries: inout [WatchDelivery]
+    ) -> Bool {
+        while matches.deliveredCount < matches.served.count {
+            guard visits > 0 else { return false }
+            deliverMatches(of: matches.served[matches.deliveredCount], into: &deliveries)
+            matches.deliveredCount += 1
+            visits -= 1
+        }
+        publishedRevision += 1
+        publishedEvents += matches.eventCount
+        if !matches.served.isEmpty { matches.served.removeAll(keepingCapacity: true) }
+        (matches.changes, matches.deliveredCount) = (nil, 0)
+        (matches.byteCount, matches.eventCount) = (0, 0)
+        return true
+    }
+
+    private mutating func deliverMatches(
+        of watcher: Watcher, into deliveries: inout [WatchDelivery]
+    ) {
+        guard watcher.isSynced, !watcher.isCanceled else { return }
+        let stream: WatchStream = watcher.stream
+        guard !stream.isPaused else { return fallBehind(watcher) }
+        let isStreamServed: Bool = stream.publishedBytes(inTurn: turn) >= portions.streamBytes
+        guard !isStreamServed, publishedBytes < portions.fanOutBytes else {
+            (isStreamServed ? Bound.watchStream : .watchFanOut).reached()
+            // The share is used up: the rest catches up, and the owner may pause streams first.
+            return fallBehind(watcher)
+        }
+        stream.notePublished(watcher.batch.byteCount, inTurn: turn)
+        publishedBytes += watcher.batch.byteCount
+        // If a snapshot interrupts this revision, the watcher must not get it again.
+        watcher.nextRevision = publishedRevision + 2
+        deliverBatch(of: watcher, through: publishedRevision + 1, into: &deliveries)
+    }
+
+    /// Makes a watcher catch up, beginning with the revision that is being published.
+    private mutating func fallBehind(_ watcher: Watcher) {
+        desynchronize(watcher, from: publishedRevision + 1)
+        enqueue(watcher)
+    }
+
+    /// The owner has taken all deliveries, to hand them to those who pause streams. The shares are
+    /// not renewed while the hub is busy, so that fan-out cannot delay a backlog of entries for long.
     public mutating func deliveriesTaken() {
+        guard !isBusy else { return }
         (publishedBytes, publishedEvents) = (0, 0)
         turn += 1
-    }
-
-    /// Forgets what `prepare` has matched: its fork will not replace the store.
-    mutating func discardPrepared() {
-        guard let matches = prepared.take() else { return }
-        for watcher in matches.served { watcher.batch = EventBatch() }
-        for watcher in matches.falling { enqueue(watcher) }
-    }
-
-    private func beginMatches(through last: Int64, of store: borrowing Store) -> Matches {
-        let first: Int = store.history.firstNumber(atOrAfter: revision + 1)
-        precondition(
-            first < store.history.end && store.history[first].version.modRevision == revision + 1,
-            "revisions are published in order, each once, before their compaction")
-        return Matches(revisions: (revision + 1)...last, next: first)
-    }
-
-    private mutating func matchNext(
-        of store: borrowing Store, _ matches: inout Matches, eventLimit: Int
-    ) {
-        let version: VersionStorage = store.history[matches.next].version
-        matches.next += 1
-        var encoder = EventEncoder(version, compactedRevision: store.compactedRevision)
-        let fallen: Int = matches.falling.count
-        let (byteLimit, fragmentBytes): (Int, Int) = (portions.fanOutBytes, portions.fragmentBytes)
-        version.withKey { key in
-            index.visit(key) { watcher in
-                guard watcher.wants(version) else { return }
-                guard !watcher.stream.isPaused else { return matches.falling.append(watcher) }
-                guard matches.byteCount < byteLimit, matches.eventCount < eventLimit else {
-                    Bound.watchMatches.reached()
-                    return matches.falling.append(watcher)
-                }
-                if watcher.batch.isEmpty { matches.served.append(watcher) }
-                let event: [UInt8] = encoder.event(prevKV: watcher.prevKV)
-                watcher.batch.append(event, fragmentBytes: fragmentBytes)
-                matches.byteCount += event.count
-                matches.eventCount += 1
-            }
-        }
-        // Out of the index, they cost nothing for the remaining changes.
-        for position in fallen..<matches.falling.count {
-            desynchronize(matches.falling[position], from: matches.revisions.lowerBound)
-        }
-    }
-
-    private mutating func finish(_ matches: Matches, into deliveries: inout [WatchDelivery]) {
-        revision = matches.revisions.upperBound
-        publishedEvents += matches.eventCount
-        if matches.served.count > deliveries.capacity {
-            deliveries.reserveCapacity(deliveries.count + matches.served.count)
-        }
-        for watcher in matches.falling { enqueue(watcher) }
-        // After `prepare`, a watcher may have been canceled, and its stream paused.
-        for watcher in matches.served where watcher.isSynced && !watcher.isCanceled {
-            let stream: WatchStream = watcher.stream
-            guard !stream.isPaused else {
-                desynchronize(watcher, from: matches.revisions.lowerBound)
-                continue
-            }
-            let isStreamServed: Bool = stream.publishedBytes(inTurn: turn) >= portions.streamBytes
-            guard !isStreamServed, publishedBytes < portions.fanOutBytes else {
-                (isStreamServed ? Bound.watchStream : .watchFanOut).reached()
-                // The share is used up: the rest catches up, and the owner may pause streams first.
-                desynchronize(watcher, from: matches.revisions.lowerBound)
-                enqueue(watcher)
-                continue
-            }
-            stream.notePublished(watcher.batch.byteCount, inTurn: turn)
-            publishedBytes += watcher.batch.byteCount
-            deliverBatch(of: watcher, through: revision, into: &deliveries)
-        }
     }
 }

@@ -9,7 +9,8 @@ import EtcdWire
 /// so slow streams cost no memory: a paused stream's watchers just fall back to catching up.
 ///
 /// The owner calls `publish` after applying each entry, or `advance` while nobody watches, and
-/// `catchUp` while it answers `more`.
+/// `catchUp` while it answers `more`. Work that visits many watchers or changes is left unfinished,
+/// for `step`. While the hub is busy with it, the owner applies no entry, and nobody catches up.
 ///
 /// `@unchecked Sendable`: the hub has one owner at a time, and its watchers are reachable through
 /// it only, so they move between threads together with it.
@@ -20,17 +21,27 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// Whether closed streams wait for `sweep`.
     public var needsSweep: Bool { !closedStreams.isEmpty }
 
-    /// The newest revision published.
+    /// Whether a publication or a review is unfinished. The store may be replaced, but not changed.
+    public var isBusy: Bool { publishedRevision < revision || review != nil }
+
+    /// Whether anything waits for `step`.
+    public var needsStep: Bool { isBusy || isNotifying || !progressRequests.isEmpty }
+
+    /// The store's revision, as the hub was last told.
     public internal(set) var revision: Int64
+    /// The newest revision that all synced watchers have.
+    var publishedRevision: Int64
     /// Watches of all streams.
     public private(set) var watcherCount = 0
     /// How much is given at once.
     public let portions: WatchPortions
 
-    private var streams: [UInt64: WatchStream] = [:]
+    private(set) var streams: [UInt64: WatchStream] = [:]
     /// Closed streams whose watchers `sweep` has yet to remove. They are paused for good.
     private var closedStreams: [WatchStream] = []
     private(set) var index = WatchIndex()
+    /// Includes those of closed streams.
+    var watchers: WatcherList = WatcherList()
     private var queue: [Watcher] = []
     private var queueStart = 0
     /// The watcher whose replay stopped within a revision. It comes before the queue.
@@ -41,12 +52,17 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     var publishedEvents: Int = 0
     /// Counts how often it did.
     var turn = 1
-    /// The next revisions, if `prepare` has begun to match them.
-    var prepared: Matches?
+    var matches: Matches = Matches()
+    var review: Review?
+    /// Whether a round of progress notifications is unfinished.
+    var isNotifying: Bool = false
+    /// Streams that asked for progress while the hub was busy.
+    var progressRequests: Set<UInt64> = []
 
     /// A hub for a store at this revision.
     public init(revision: Int64, portions: WatchPortions = WatchPortions()) {
         self.revision = revision
+        publishedRevision = revision
         self.portions = portions
     }
 
@@ -95,6 +111,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         watcher.stagedValues = stagedValues
         deliver(.created, to: watcher, into: &deliveries)
         state.add(watcher)
+        watchers.add(watcher)
         state.unsyncedCount += 1
         watcherCount += 1
         if watcher.nextRevision < store.compactedRevision {
@@ -113,27 +130,6 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
             WatchDelivery(
                 stream: stream, watchID: WatchDelivery.noWatchID, revision: revision,
                 kind: .refused(reason: reason)))
-    }
-
-    /// Ends the watches of those who may not read what they watch any more.
-    public mutating func endForbidden(
-        by store: borrowing Store, into deliveries: inout [WatchDelivery]
-    ) {
-        for stream in streams.keys.sorted() {
-            for watcher in watchers(of: stream) {
-                do throws(EtcdError) {
-                    try store.check(watcher.range, by: watcher.principal)
-                    watcher.stagedValues = try store.filter(watcher.range, for: watcher.principal)
-                    // What it has replayed so far was filtered by its earlier permissions.
-                    if watcher.stagedValues != nil { watcher.restartReplay() }
-                } catch {
-                    deliver(
-                        .canceled(compactRevision: 0, reason: error.watchReason), to: watcher,
-                        into: &deliveries)
-                    remove(watcher)
-                }
-            }
-        }
     }
 
     /// The wished id if it is free, or the next free one for 0.
@@ -156,7 +152,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// Ends a stream and all its watches, in constant time; `sweep` frees them later.
     public mutating func closeStream(_ stream: UInt64) {
         guard let state = streams.removeValue(forKey: stream) else { return }
-        state.isPaused = true
+        (state.isPaused, state.isClosed) = (true, true)
         watcherCount -= state.ordered.count
         closedStreams.append(state)
     }
@@ -173,31 +169,6 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Answers a progress request if every watcher of the stream is synced; drops it otherwise, as
-    /// the client may take the answer for a bookmark.
-    public func progress(stream: UInt64, into deliveries: inout [WatchDelivery]) {
-        guard let state = streams[stream], !state.watchers.isEmpty, state.unsyncedCount == 0
-        else { return }
-        deliveries.append(
-            WatchDelivery(
-                stream: stream, watchID: WatchDelivery.noWatchID, revision: revision,
-                kind: .progress))
-    }
-
-    /// Sends progress to each synced watch that asked for it and got nothing since the last call.
-    /// The owner calls it about every ten minutes.
-    public mutating func notifyProgress(into deliveries: inout [WatchDelivery]) {
-        for stream in streams.keys.sorted() {
-            let isPaused = streams[stream]?.isPaused ?? false
-            for watcher in watchers(of: stream) {
-                if watcher.progressNotify, watcher.isSynced, !isPaused, !watcher.wasServed {
-                    deliver(.progress, to: watcher, into: &deliveries)
-                }
-                watcher.wasServed = false
-            }
-        }
-    }
-
     /// Stops deliveries to a stream whose client doesn't keep up: its watchers fall behind and
     /// catch up after `resume`.
     public mutating func pause(stream: UInt64) {
@@ -206,42 +177,27 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     /// Goes on delivering to a stream.
     public mutating func resume(stream: UInt64) {
-        guard streams[stream]?.isPaused == true else { return }
-        streams[stream]?.isPaused = false
-        for watcher in watchers(of: stream) where !watcher.isSynced { enqueue(watcher) }
+        guard let state = streams[stream], state.isPaused else { return }
+        state.isPaused = false
+        guard state.unsyncedCount > 0 else { return }
+        for watcher in state.ordered where !watcher.isSynced { enqueue(watcher) }
     }
 
-    // MARK: Changes
+    // MARK: Work in steps
 
-    /// Tells the hub that the store was replaced, by an installed snapshot for instance. Watchers
-    /// go on where they were: what they missed they get from the new store's history.
-    public mutating func storeReplaced(revision newRevision: Int64) {
-        precondition(newRevision >= revision, "a member never goes back")
-        discardPrepared()
-        for stream in streams.keys.sorted() {
-            for watcher in watchers(of: stream) {
-                // The new history numbers its changes differently.
-                watcher.restartReplay()
-                guard watcher.isSynced, watcher.nextRevision <= newRevision else { continue }
-                desynchronize(watcher, from: revision + 1)
-                enqueue(watcher)
-            }
+    /// Continues a publication or a review, and then the progress notifications.
+    public mutating func step(store: borrowing Store, into deliveries: inout [WatchDelivery]) {
+        if review != nil {
+            reviewSome(in: store, into: &deliveries)
+        } else if publishedRevision < revision {
+            publish(changesOf: store, into: &deliveries)
         }
-        revision = newRevision
+        sendDueProgress(into: &deliveries)
     }
 
     // MARK: States of a watcher
 
-    private func watchers(of stream: UInt64) -> [Watcher] {
-        streams[stream]?.ordered ?? []
-    }
-
     private mutating func synchronize(_ watcher: Watcher) {
-        if let last = prepared?.revisions.upperBound, watcher.nextRevision <= last {
-            // It has missed the changes that are matched already.
-            prepared?.falling.append(watcher)
-            return
-        }
         watcher.isSynced = true
         watcher.stream.unsyncedCount -= 1
         index.insert(watcher)
@@ -279,7 +235,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         return watcher
     }
 
-    private mutating func remove(_ watcher: Watcher) {
+    mutating func remove(_ watcher: Watcher) {
         detach(watcher)
         watcherCount -= 1
     }
@@ -293,6 +249,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
             watcher.stream.unsyncedCount -= 1
         }
         watcher.stream.remove(watcher)
+        watchers.remove(watcher)
     }
 
     private mutating func cancel(
@@ -307,7 +264,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     // MARK: Deliveries
 
-    private func deliver(
+    func deliver(
         _ kind: WatchDelivery.Kind, to watcher: Watcher, into deliveries: inout [WatchDelivery]
     ) {
         deliveries.append(
@@ -347,6 +304,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     public mutating func catchUp(
         store: borrowing Store, maxBytes: Int, into deliveries: inout [WatchDelivery]
     ) -> CatchUpResult {
+        guard !isBusy else { return .more }
         var bytes = 0
         var scanned = 0
         for _ in 0..<portions.sentMessages {

@@ -70,12 +70,12 @@ struct WatchIndex {
         if !groups.isEmpty { exact[hash] = groups }
     }
 
-    /// Visits the watchers of a key.
-    func visit(_ key: UnsafeRawBufferPointer, _ body: (Watcher) -> Void) {
+    /// Appends the watchers of a key. The groups are shared with the index until it changes them.
+    func appendGroups(of key: UnsafeRawBufferPointer, to found: inout [[Watcher]]) {
         if let groups = exact[WatchIndex.hash(key)] {
-            for group in groups where group.range.contains(key) { group.watchers.forEach(body) }
+            for group in groups where group.range.contains(key) { found.append(group.watchers) }
         }
-        ranges.visit(key, body)
+        ranges.visit(key) { found.append($0) }
     }
 }
 
@@ -220,18 +220,18 @@ private struct IntervalTree {
 
     // MARK: Lookup
 
-    func visit(_ key: UnsafeRawBufferPointer, _ body: (Watcher) -> Void) {
+    func visit(_ key: UnsafeRawBufferPointer, _ body: ([Watcher]) -> Void) {
         visit(root, key, body)
     }
 
-    private func visit(_ index: Int, _ key: UnsafeRawBufferPointer, _ body: (Watcher) -> Void) {
+    private func visit(_ index: Int, _ key: UnsafeRawBufferPointer, _ body: ([Watcher]) -> Void) {
         guard index >= 0, end(of: nodes[index].farthest, isAbove: key) else { return }
         visit(nodes[index].left, key, body)
         let startsAtOrBelow = nodes[index].group.range.start.withUnsafeBytes {
             compareBytes($0, key) <= 0
         }
         guard startsAtOrBelow else { return }
-        if end(of: index, isAbove: key) { nodes[index].group.watchers.forEach(body) }
+        if end(of: index, isAbove: key) { body(nodes[index].group.watchers) }
         visit(nodes[index].right, key, body)
     }
 }

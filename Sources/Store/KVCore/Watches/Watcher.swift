@@ -29,6 +29,8 @@ final class Watcher {
     var slot = 0
     /// The place in its stream's `ordered`.
     var streamSlot: Int = 0
+    /// The place in the hub's `WatcherList`.
+    var listSlot: Int = 0
     /// The matching events of the revisions being published or replayed.
     var batch: EventBatch = EventBatch()
     /// The number of the change, within a revision, with which its replay continues.
@@ -70,6 +72,7 @@ final class WatchStream {
     private(set) var ordered: [Watcher] = []
     var nextID: Int64 = 0
     var isPaused = false
+    var isClosed: Bool = false
     var unsyncedCount = 0
     /// Bytes published to the stream in the hub's turn of that number.
     private var published = (turn: 0, bytes: 0)

@@ -21,9 +21,10 @@ struct LeaseExpirer {
         return min(clock.nextDeadline, node.now + Replica.backgroundStepMicroseconds)
     }
 
-    /// Renewals wait for an entry that is applied in the background, so expiry must wait too.
+    /// Renewals wait while applying is paused, so expiry must wait too.
     private func isActive(_ node: borrowing NodeState) -> Bool {
         node.core.isLeader && clock.isRunning && !node.backgroundApply.isRunning
+            && !node.awaitsWatchers
     }
 
     mutating func stepDown() {

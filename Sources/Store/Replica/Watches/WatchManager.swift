@@ -22,7 +22,7 @@ struct WatchManager: ~Copyable {
     var watcherCount: Int { hub.watcherCount }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        watchersAreBehind || hub.needsSweep || !outbox.isEmpty
+        watchersAreBehind || hub.needsSweep || hub.needsStep || !outbox.isEmpty
             ? min(progressDeadline, node.now + Replica.backgroundStepMicroseconds)
             : progressDeadline
     }
@@ -134,29 +134,38 @@ struct WatchManager: ~Copyable {
     }
 
     /// Rights have changed: nobody goes on watching what they may not read any more.
-    mutating func reviewPermissions(_ node: borrowing NodeState) {
+    mutating func reviewPermissions(_ node: inout NodeState) {
         hub.endForbidden(by: node.store, into: &outbox.deliveries)
+        noteWork(&node)
     }
 
     // MARK: - Events
 
     @inline(__always)
-    mutating func entryApplied(_ node: borrowing NodeState) {
+    mutating func entryApplied(_ node: inout NodeState) {
         if hub.watcherCount == 0 {
             hub.advance(to: node.store.revision)
         } else if node.store.revision > hub.revision {
             hub.publish(changesOf: node.store, into: &outbox.deliveries)
-            if hub.needsCatchUp { watchersAreBehind = true }
+            noteWork(&node)
         }
     }
 
-    /// See `WatchHub.prepare`.
-    mutating func prepare(changesOf fork: borrowing Store) -> Bool { hub.prepare(changesOf: fork) }
+    mutating func storeReplaced(_ node: inout NodeState) {
+        hub.storeReplaced(by: node.store, into: &outbox.deliveries)
+        noteWork(&node)
+    }
 
-    mutating func storeReplaced(_ node: borrowing NodeState) {
-        hub.storeReplaced(revision: node.store.revision)
-        reviewPermissions(node)
-        watchersAreBehind = true
+    /// See `WatchHub.step`.
+    mutating func step(_ node: inout NodeState) {
+        guard hub.needsStep else { return }
+        hub.step(store: node.store, into: &outbox.deliveries)
+        noteWork(&node)
+    }
+
+    private mutating func noteWork(_ node: inout NodeState) {
+        node.awaitsWatchers = hub.isBusy
+        if hub.needsCatchUp { watchersAreBehind = true }
     }
 
     mutating func notifyProgress(_ node: borrowing NodeState) {
@@ -167,7 +176,7 @@ struct WatchManager: ~Copyable {
 
     mutating func deliver(_ node: inout NodeState) {
         // Watchers that are behind wait in the history, which costs no memory.
-        if watchersAreBehind, !outbox.isBacklogged {
+        if watchersAreBehind, !outbox.isBacklogged, !hub.isBusy {
             watchersAreBehind =
                 hub.catchUp(
                     store: node.store, maxBytes: node.settings.watchCatchUpBytes,

@@ -23,7 +23,7 @@ public struct StoreJob: Sendable {
 /// A fork of the store, after a large entry was applied to it.
 public struct AppliedFork: Sendable {
     fileprivate let ticket: UInt64
-    var store: Parcel<Store>
+    let store: Parcel<Store>
     let envelope: Envelope
     let result: ApplyResult
 }
@@ -36,8 +36,6 @@ public struct AppliedFork: Sendable {
 struct BackgroundApply {
     private(set) var isRunning: Bool = false
     private var ticket: UInt64 = 0
-    /// The applied fork, while its changes are matched with the watchers in steps.
-    var waiting: AppliedFork?
 
     mutating func start(
         _ envelope: Envelope, index: LogIndex, term: Term, _ bounds: RangeBounds,
@@ -60,8 +58,4 @@ struct BackgroundApply {
 
     /// The fork or a snapshot has replaced the store.
     mutating func end() { isRunning = false }
-
-    func nextDeadline(now: Microseconds) -> Microseconds {
-        waiting == nil ? .max : now + Replica.backgroundStepMicroseconds
-    }
 }

@@ -1,0 +1,42 @@
+/// Progress notifications. Clients take one for a bookmark, so none is sent while the hub is busy:
+/// a synced watcher may then still lack events.
+extension WatchHub {
+    /// Answers a progress request if every watcher of the stream is synced; drops it otherwise.
+    public mutating func progress(stream: UInt64, into deliveries: inout [WatchDelivery]) {
+        guard let state = streams[stream], !state.watchers.isEmpty, state.unsyncedCount == 0
+        else { return }
+        guard !isBusy else {
+            progressRequests.insert(stream)
+            return
+        }
+        deliveries.append(
+            WatchDelivery(
+                stream: stream, watchID: WatchDelivery.noWatchID, revision: revision,
+                kind: .progress))
+    }
+
+    /// Sends progress to each synced watch that asked for it and got nothing since the last call.
+    /// The owner calls it about every ten minutes. `step` does what this call leaves.
+    public mutating func notifyProgress(into deliveries: inout [WatchDelivery]) {
+        guard !isNotifying else { return }
+        isNotifying = true
+        if review == nil { watchers.rewind() }
+        sendDueProgress(into: &deliveries)
+    }
+
+    mutating func sendDueProgress(into deliveries: inout [WatchDelivery]) {
+        guard !isBusy else { return }
+        for stream in progressRequests.sorted() { progress(stream: stream, into: &deliveries) }
+        progressRequests = []
+        guard isNotifying else { return }
+        for _ in 0..<portions.visits {
+            guard let watcher = watchers.next() else { break }
+            let isQuiet: Bool = !watcher.wasServed && !watcher.stream.isPaused
+            if watcher.progressNotify, watcher.isSynced, isQuiet {
+                deliver(.progress, to: watcher, into: &deliveries)
+            }
+            watcher.wasServed = false
+        }
+        isNotifying = !watchers.isVisited
+    }
+}
