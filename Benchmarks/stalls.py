@@ -16,7 +16,22 @@ KEYS: int = 1_000_000
 LEASES: int = 100_000
 WATCHERS: int = 100_000
 WILLS: int = 10_000
+PENDING_CHANGES: int = 100_000
 start_member: Callable[..., tuple["subprocess.Popen[bytes]", int]] = lone_member.start
+
+
+def encoded(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()
+
+
+def numbered(number: int) -> str:
+    """A key of kvload."""
+    return f"bench/{number:010}"
+
+
+EVERYTHING: dict[str, object] = {"key": encoded("bench/"), "range_end": encoded("bench0")}
+PUT: dict[str, object] = {"success": [{"request_put": {"key": encoded("a")}}]}
+FILL: tuple[str, ...] = ("fill", "--keys", str(KEYS), "--value-bytes", "16")
 
 
 class Member:
@@ -39,19 +54,34 @@ class Member:
         command = [f"{self.programs}/kvctl", "--endpoints", self.endpoint, "--command-timeout", "60s", *arguments]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
-    def call(self, path: str, body: dict[str, object]) -> None:
-        urllib.request.urlopen(f"http://{self.endpoint}/v3/{path}", json.dumps(body).encode(), 60).read()
+    def call(self, path: str, body: dict[str, object], reason: str = "") -> None:
+        headers = {"Grpc-Metadata-martlet-reason": reason} if reason else {}
+        request = urllib.request.Request(f"http://{self.endpoint}/v3/{path}", json.dumps(body).encode(), headers)
+        urllib.request.urlopen(request, timeout=60).read()
 
     @contextlib.contextmanager
-    def watch_all(self, revision: int) -> Iterator[None]:
-        command = [f"{self.programs}/kvctl", "--endpoints", self.endpoint, "watch", "--prefix", "bench/",
-                   "--rev", str(revision)]
+    def watch_all(self, revision: int, as_json: bool = False) -> Iterator[None]:
+        if as_json:
+            request = json.dumps({"create_request": {**EVERYTHING, "start_revision": revision}})
+            command = ["curl", "-sN", "--noproxy", "*", f"http://{self.endpoint}/v3/watch", "-d", request]
+        else:
+            command = [f"{self.programs}/kvctl", "--endpoints", self.endpoint, "watch", "--prefix", "bench/",
+                       "--rev", str(revision)]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as watcher:
             try:
-                time.sleep(1)
+                time.sleep(2)
                 yield
             finally:
                 watcher.kill()
+
+    @contextlib.contextmanager
+    def many_watchers(self, *options: str) -> Iterator["subprocess.Popen[bytes]"]:
+        with self.start_load("watch", "--watchers", str(WATCHERS), "--hold", "600", *options) as watchers:
+            try:
+                assert watchers.stdout and watchers.stdout.readline().strip() == b"ready"
+                yield watchers
+            finally:
+                watchers.kill()
 
     def measure(self, title: str, operation: Callable[[], object]) -> None:
         """A serializable read waits for nothing but the loop."""
@@ -65,57 +95,79 @@ class Member:
         print(f"| {title} | {seconds * 1000:,.0f} ms | {longest:,.0f} ms |", flush=True)
 
 
-def encoded(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
+def fill_history(member: Member) -> None:
+    """Writes more than a tenth of the default quota."""
+    value = encoded("x" * 100_000)
+    for number in range(2_200):
+        member.call("kv/put", {"key": encoded(f"kept/{number}"), "value": value}, reason="test")
 
 
-def run(member: Member) -> None:
-    everything: dict[str, object] = {"key": encoded("bench/"), "range_end": encoded("bench0")}
-    fill = ("fill", "--keys", str(KEYS), "--value-bytes", "16")
-    print("| Operation | Duration | Longest concurrent read |\n|---|---|---|")
-    member.load(*fill, "--lease", "1", "--leases", str(LEASES))
+def keys_and_leases(member: Member) -> None:
+    member.load(*FILL, "--lease", "1", "--leases", str(LEASES))
     member.measure("None", lambda: None)
     member.measure("HashKV", lambda: member.call("maintenance/hashkv", {}))
     member.measure("List all leases", lambda: member.kvctl("lease", "list"))
     member.measure("List a lease with all keys", lambda: member.kvctl("lease", "timetolive", "1", "--keys"))
-    comparison = {**everything, "target": "VERSION", "result": "GREATER", "version": 0}
-    member.measure("Compare all keys in a write", lambda: member.call(
-        "kv/txn", {"compare": [comparison], "success": [{"request_put": {"key": encoded("a")}}]}))
+    member.measure("The same as JSON", lambda: member.call("lease/timetolive", {"ID": 1, "keys": True}))
+    comparison = {**EVERYTHING, "target": "VERSION", "result": "GREATER", "version": 0}
+    member.measure("Compare all keys in a write", lambda: member.call("kv/txn", {"compare": [comparison], **PUT}))
     member.measure("Compare all keys in a read", lambda: member.call("kv/txn", {"compare": [comparison]}))
     member.measure("Read the leader of an election with all keys", lambda: member.call(
         "election/leader", {"name": encoded("bench")}))
     member.measure("Revoke a lease with all keys", lambda: member.kvctl("lease", "revoke", "1"))
     member.measure("Compact", lambda: member.kvctl("compaction", str(json.loads(member.load("status"))["revision"])))
-    member.load(*fill)
+    member.load(*FILL)
     member.measure("Delete all keys, with a reason", lambda: member.kvctl("del", "--prefix", "bench/", "-m", "test"))
-    member.load(*fill)
-    watchers = member.start_load("watch", "--watchers", str(WATCHERS), "--hold", "600")
-    try:
-        assert watchers.stdout and watchers.stdout.readline().strip() == b"ready"
-        member.measure("Delete all keys, with watchers", lambda: member.call("kv/deleterange", everything))
+    member.measure("Fill the change history until it drops that deletion", lambda: fill_history(member))
+
+
+def watches(member: Member) -> None:
+    member.load(*FILL)
+    with member.many_watchers() as watchers:
+        member.measure("Delete all keys, with watchers", lambda: member.call("kv/deleterange", EVERYTHING))
         member.measure("Add a role, with watchers", lambda: member.kvctl("role", "add", "reader"))
         member.measure("Disconnect all watchers", watchers.kill)
-    finally:
-        watchers.kill()
-        watchers.wait()
-    member.load(*fill)
-    revision = json.loads(member.load("status"))["revision"]
-    with member.watch_all(revision + 1):
-        member.measure("Delete all keys, with one watcher of all", lambda: member.call("kv/deleterange", everything))
+    with member.many_watchers("--one-key"):
+        member.measure("Put one key that all watchers watch", lambda: member.kvctl("put", numbered(0), "v"))
+    member.load(*FILL)
+    revision = json.loads(member.load("status"))["revision"] + 1
+    with member.watch_all(revision):
+        member.measure("Delete all keys, with one watcher of all", lambda: member.call("kv/deleterange", EVERYTHING))
     with contextlib.ExitStack() as stack:
-        member.measure("Catch up on that deletion", lambda: stack.enter_context(member.watch_all(revision + 1)))
+        member.measure("Catch up on that deletion", lambda: stack.enter_context(member.watch_all(revision)))
+    with contextlib.ExitStack() as stack:
+        member.measure("The same as JSON", lambda: stack.enter_context(member.watch_all(revision, as_json=True)))
+
+
+def delete_provisionally(member: Member, number: int) -> None:
+    """Deletes the `number`th thousand keys, pending a confirmation."""
+    keys = {"key": encoded(numbered(1_000 * number)), "range_end": encoded(numbered(1_000 * (number + 1)))}
+    txn = {"success": [{"request_delete_range": keys}]}
+    member.call("memory/provisional", {"lease": (1 << 41) + number, "txn": txn})
+
+
+def wills(member: Member) -> None:
     for lease in range(1 << 40, (1 << 40) + WILLS):
         member.call("lease/grant", {"ID": lease, "TTL": 40})
-        member.call("memory/will", {"lease": lease, "txn": {"success": [{"request_put": {"key": encoded("a")}}]}})
+        member.call("memory/will", {"lease": lease, "txn": PUT})
     member.measure("Checkpoint the leases with last wills", lambda: time.sleep(3))
     member.measure("List all last wills", lambda: member.call("memory/wills", {}))
+    member.load("fill", "--keys", str(PENDING_CHANGES + 1_000), "--value-bytes", "16")
+    last = PENDING_CHANGES // 1_000
+    for number in range(last + 1):
+        member.call("lease/grant", {"ID": (1 << 41) + number, "TTL": 600})
+    for number in range(last):
+        delete_provisionally(member, number)
+    member.measure("Delete a range provisionally, with pending changes", lambda: delete_provisionally(member, last))
 
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as directory:
         process, port = start_member(sys.argv[1], f"{directory}/member")
         try:
-            run(Member(sys.argv[1], port))
+            print("| Operation | Duration | Longest concurrent read |\n|---|---|---|")
+            for operations in keys_and_leases, watches, wills:
+                operations(Member(sys.argv[1], port))
         finally:
             process.kill()
             process.wait()

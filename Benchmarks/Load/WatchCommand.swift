@@ -19,6 +19,8 @@ struct WatchCommand: AsyncParsableCommand {
     var events = 200
     @Option(help: "Seconds to stay without a put.")
     var hold: Int?
+    @Flag(help: "With --hold: all watch the first key.")
+    var oneKey: Bool = false
 
     func validate() throws {
         guard watchers > 0 else { throw ValidationError("a number of watchers is above 0") }
@@ -26,11 +28,11 @@ struct WatchCommand: AsyncParsableCommand {
 
     func run() async throws {
         let server = try serverOptions.server
-        let report = try await WatchLoad.run { [watchers, events, hold] loop in
+        let report = try await WatchLoad.run { [watchers, events, hold, oneKey] loop in
             WatchLoad(
                 WatchLoad.Plan(
                     server: server, watchers: watchers, events: events,
-                    hold: hold.map { .seconds(Int64($0)) }), on: loop)
+                    hold: hold.map { .seconds(Int64($0)) }, oneKey: oneKey), on: loop)
         }
         try report.finish()
     }
@@ -43,6 +45,7 @@ final class WatchLoad: Load {
         var watchers: Int
         var events: Int
         var hold: TimeAmount?
+        var oneKey: Bool
     }
 
     private let plan: Plan
@@ -93,11 +96,11 @@ final class WatchLoad: Load {
 
     private func openStream(_ number: Int, first: Int, count: Int) {
         let connection = connections[number % Self.connectionCount]
-        let message = Requests.watch(key: first)
+        let message = Requests.watch(key: plan.oneKey ? 0 : first)
         let stream = connection.openStream(Self.path, message, tag: UInt64(number))
         guard let stream else { return fail("stream ids have run out") }
         for key in (first..<first + count).dropFirst() {
-            connection.send(Requests.watch(key: key), on: stream)
+            connection.send(Requests.watch(key: plan.oneKey ? 0 : key), on: stream)
         }
     }
 
@@ -111,7 +114,7 @@ final class WatchLoad: Load {
             return
         }
         seen += 1
-        guard seen == plan.watchers else { return }
+        guard seen == plan.watchers, plan.hold == nil else { return }
         latencies.add(from: putTime, to: .now())
         report.succeeded += 1
         put()
