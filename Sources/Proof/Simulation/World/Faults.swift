@@ -170,8 +170,11 @@ extension World {
         guard let size = try? member.disk.byteCount(of: file), size > 0
         else { return }
         // Rot in the last batch can't be told from a torn write until the next one, or the marker of
-        // an idle log, is behind it.
-        let end = file == member.lastBatch.file ? member.lastBatch.offset : size
+        // an idle log, is behind it. If the crash tore the newest batch, the last is the one before.
+        let last = member.lastBatch
+        let found = try? member.disk.read(
+            last.file, offset: last.offset, byteCount: last.bytes.count)
+        let end = file != last.file ? size : found == last.bytes ? last.offset : last.previousOffset
         let sectors = (end + SimulatedDisk.sectorBytes - 1) / SimulatedDisk.sectorBytes
         guard sectors > 0 else { return }
         let near = faults.random.chance(700) ? 8 : sectors

@@ -47,8 +47,8 @@ final class Member {
     /// Disk calls that made the directory.
     let firstCall: Int
     var platter: PlatterAccount
-    /// Where the newest batch of the log was written.
-    var lastBatch: (file: String, offset: Int) = ("", 0)
+    /// The newest batch of the log, and where the one before it in that file was written.
+    var lastBatch: (file: String, offset: Int, bytes: [UInt8], previousOffset: Int) = ("", 0, [], 0)
     /// A segment that can't be synced while faults go on.
     var badSegment: String?
     /// The newest snapshot that a peer sent.

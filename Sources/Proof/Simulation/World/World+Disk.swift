@@ -67,11 +67,12 @@ extension World {
             }
             let completion = single.perform(on: &member.disk)
             if let batch { noteWritten(batch, of: member) }
-            if batch != nil, case .write(let file, let offset, _) = step {
+            if batch != nil, case .write(let file, let offset, let bytes) = step {
                 if file != member.lastBatch.file {
                     springAmbush(onSegment: file, of: member)
                 }
-                member.lastBatch = (file, offset)
+                let previous = file == member.lastBatch.file ? member.lastBatch.offset : offset
+                member.lastBatch = (file, offset, bytes, min(previous, offset))
             }
             switch completion.result {
             case .failure: return completion
