@@ -121,7 +121,7 @@ def measure_change(system: System, waiters: list[socket.socket], note: str, acti
     with select.epoll() as poll, socket.create_connection((HOST, system.port)) as reporter:
         for descriptor in pending:
             poll.register(descriptor, select.EPOLLIN)
-        assert not poll.poll(0), "a query did not block"
+        assert not poll.poll(0), f"{system.name}: a query did not block before {note}"
         start = time.monotonic()
         reporter.sendall(f"PUT /v1/agent/check/{action}/hot?note={note} HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())
         while pending:
