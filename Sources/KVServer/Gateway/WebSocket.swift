@@ -114,12 +114,12 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     func send(_ bytes: [UInt8], as part: ChunkPart) {
         guard !isOver else { return }
         // The end of a line says nothing here.
-        func trimmed() -> [UInt8] { bytes.last == UInt8(ascii: "\n") ? bytes.dropLast() : bytes }
+        let trimmed: ArraySlice<UInt8> = bytes.dropLast(bytes.last == UInt8(ascii: "\n") ? 1 : 0)
         switch part {
-        case .whole: write(.text, trimmed())
+        case .whole: write(.text, trimmed)
         case .first: write(.text, bytes, isFinal: false)
         case .middle: write(.continuation, bytes, isFinal: false)
-        case .last: write(.continuation, trimmed())
+        case .last: write(.continuation, trimmed)
         }
     }
 
@@ -133,7 +133,9 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     func abort() { context?.close(promise: nil) }
 
-    private func write(_ opcode: WebSocketOpcode, _ bytes: [UInt8], isFinal: Bool = true) {
+    private func write(
+        _ opcode: WebSocketOpcode, _ bytes: some Sequence<UInt8>, isFinal: Bool = true
+    ) {
         guard let context else { return }
         let frame = WebSocketFrame(fin: isFinal, opcode: opcode, data: ByteBuffer(bytes: bytes))
         context.write(wrapOutboundOut(frame), promise: nil)
