@@ -174,7 +174,8 @@ extension World {
         let last = member.lastBatch
         let found = try? member.disk.read(
             last.file, offset: last.offset, byteCount: last.bytes.count)
-        let end = file != last.file ? size : found == last.bytes ? last.offset : last.previousOffset
+        let lastOffset: Int = found == last.bytes ? last.offset : last.previousOffset
+        let end = file == last.file ? lastOffset : size
         let sectors = (end + SimulatedDisk.sectorBytes - 1) / SimulatedDisk.sectorBytes
         guard sectors > 0 else { return }
         let near = faults.random.chance(700) ? 8 : sectors
@@ -185,20 +186,21 @@ extension World {
     }
 
     /// Whether a majority of these voters has undamaged disks, so that a run can end with it healed.
-    private func isMajorityWhole(of voters: [MemberID]) -> Bool {
-        voters.count { !members[Int($0) - 1].isDamaged } > voters.count / 2
+    ///
+    /// - Parameter victim: counts as damaged.
+    private func isMajorityWhole(of voters: [MemberID], without victim: Member? = nil) -> Bool {
+        let whole: Int = voters.count {
+            let voter = members[Int($0) - 1]
+            return voter !== victim && !voter.isDamaged
+        }
+        return whole > voters.count / 2
     }
 
     /// Whether enough disks are left in every configuration that somebody goes by: some members may have been
     /// removed.
     private func isMajorityWhole(without victim: Member) -> Bool {
         members.filter(\.isRunning).allSatisfy { member in
-            let configuration = member.process!.replica.configuration
-            let whole = configuration.voters.count {
-                let voter = members[Int($0) - 1]
-                return voter !== victim && !voter.isDamaged
-            }
-            return whole >= configuration.quorumSize
+            isMajorityWhole(of: member.process!.replica.configuration.voters, without: victim)
         }
     }
 
