@@ -108,7 +108,7 @@ struct WatchRequestTests {
         watching.hub.notifyProgress(into: &watching.deliveries)
         #expect(watching.take() == ["1/1@2 progress"])
         watching.hub.notifyProgress(into: &watching.deliveries)
-        #expect(watching.take().sorted() == ["1/0@2 progress", "1/1@2 progress"])
+        #expect(watching.take() == ["1/1@2 progress", "1/0@2 progress"])
     }
 }
 
