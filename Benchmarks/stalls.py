@@ -69,6 +69,7 @@ class Member:
                        "--rev", str(revision)]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as watcher:
             try:
+                # Its output is discarded, so nothing says when it has started or caught up.
                 time.sleep(2)
                 yield
             finally:
