@@ -215,5 +215,26 @@ struct OracleTests {
         #expect(overtook, "a progress notice overtook events")
         try watch.received(response(revision: 5, [events[2], events[3]]), model: model)
         try watch.checkComplete(model)
+
+        watch = watch.resumed
+        #expect(watch.resumeRevision == 6)
+        try watch.received(notice, model: model)
+        var compacted = response(revision: 5, [])
+        (compacted.canceled, compacted.compactRevision) = (true, 6)
+        for lie in [
+            response(revision: 4, []), response(revision: 6, []),
+            response(revision: 5, [events[3]]),
+            compacted,
+        ] {
+            let isNoticed = Self.notices(watch) { watch throws(Violation) in
+                try watch.received(lie, model: model)
+            }
+            #expect(isNoticed, "after resuming: \(lie)")
+        }
+        let early = response(revision: 1, [events[0]])
+        let hasOldHeader = Self.notices(WatchOracle(watch.wish, start: 2)) {
+            watch throws(Violation) in try watch.received(early, model: model)
+        }
+        #expect(hasOldHeader)
     }
 }

@@ -97,6 +97,25 @@ struct WatchRequestTests {
         #expect(watching.take() == ["1/1@2 +a=v#2", "1/-1@2 progress"])
     }
 
+    @Test("no progress notification is below a watch's start revision minus one")
+    func progressAhead() {
+        let watching = Watching()
+        func progress() -> [String] {
+            _ = watching.take()
+            watching.hub.progress(stream: 1, into: &watching.deliveries)
+            watching.hub.notifyProgress(into: &watching.deliveries)
+            return watching.take()
+        }
+        watching.watch("a", start: 4, progressNotify: true)
+        watching.watch("a", start: 100, progressNotify: true)
+        watching.put("b")
+        #expect(progress() == [])
+        watching.put("b")
+        #expect(progress() == ["1/0@3 progress"])
+        watching.hub.cancel(stream: 1, watchID: 1, into: &watching.deliveries)
+        #expect(progress() == ["1/-1@3 progress", "1/0@3 progress"])
+    }
+
     @Test("progress notifications go to idle synced watches that asked for them")
     func progressNotify() {
         let watching = Watching()

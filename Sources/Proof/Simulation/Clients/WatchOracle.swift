@@ -7,6 +7,13 @@ import SwiftProtobuf
 
 /// What one watch must see: every change in its range from its start on, once, in order, a revision
 /// at a time, and nothing else.
+///
+/// | etcd's guarantee | Check |
+/// |---|---|
+/// | Ordered, unique | Events are newer than all that the client has received, on any connection. |
+/// | Reliable, atomic | A message has exactly the model's events from `next` to its last revision. |
+/// | Resumable | A watch starts at its revision, unless that is compacted. |
+/// | Bookmarkable | A progress notification follows its events, and never moves the client back. |
 struct WatchOracle {
     /// What a watch asks for.
     struct Wish {
@@ -29,7 +36,11 @@ struct WatchOracle {
     /// The first revision whose events are still to come; nil until the watch is created.
     private(set) var next: Int64?
     private(set) var isCancelled = false
-    private var progress: Int64 = 0
+    /// The newest revision of an event or progress notification, also on earlier connections.
+    private var newestReceived: Int64 = 0
+    /// The start revision that etcd's Go client would send after a reconnection. That client trusts
+    /// the latest response, even if an earlier one had a higher revision.
+    private(set) var resumeRevision: Int64
     private let start: Int64
     /// Who listens, and which state of users and roles was known when they asked.
     var principal: Principal?
@@ -42,7 +53,15 @@ struct WatchOracle {
     init(_ wish: Wish, start: Int64) {
         self.wish = wish
         self.start = start
+        resumeRevision = start
         if start > 0 { next = start }
+    }
+
+    /// The same watch on a new connection.
+    var resumed: WatchOracle {
+        var watch: WatchOracle = WatchOracle(wish, start: resumeRevision)
+        watch.newestReceived = newestReceived
+        return watch
     }
 
     /// The changes the watch is about, in the revisions from `first` to `last`.
@@ -81,8 +100,12 @@ struct WatchOracle {
         _ response: Etcdserverpb_WatchResponse, model: Model, users: UserHistory = UserHistory()
     ) throws(Violation) {
         let revision = response.header.revision
+        guard revision <= model.revision else {
+            throw Violation("WatchOracle", "a response of the uncommitted revision \(revision)")
+        }
         if response.created {
-            if start == 0 { next = revision + 1 }
+            // The Go client resumes at the header's revision here, not after it.
+            if start == 0 { (next, resumeRevision) = (revision + 1, revision) }
             guard !response.canceled else {
                 isCancelled = true
                 return
@@ -116,14 +139,19 @@ struct WatchOracle {
                 "WatchOracle", "events of revision \(last), those before \(first) were sent already"
             )
         }
-        guard last > progress else {
+        let oldest: Int64 = events[0].kv.modRevision
+        guard oldest > newestReceived else {
             throw Violation(
-                "WatchOracle", "events of revision \(last) after a progress notice of \(progress)")
+                "WatchOracle",
+                "events of revision \(oldest) after the client had reached \(newestReceived)")
+        }
+        guard last <= revision else {
+            throw Violation("WatchOracle", "events of revision \(last) in a header of \(revision)")
         }
         try compare(events, with: expected(first...last, model), model: model)
         // Who has lost the right may have had it back since.
         try checkRights(since: users.number(at: last), users)
-        next = last + 1
+        (next, resumeRevision, newestReceived) = (last + 1, last + 1, last)
     }
 
     /// Everything up to a revision was sent, says the member.
@@ -131,7 +159,13 @@ struct WatchOracle {
         guard fragments.isEmpty else {
             throw Violation("WatchOracle", "a progress notice between two fragments")
         }
-        progress = max(progress, revision)
+        guard revision + 1 >= resumeRevision, revision <= model.revision else {
+            throw Violation(
+                "WatchOracle",
+                "a progress notification of \(revision) for a client that resumes at \(resumeRevision)"
+            )
+        }
+        (resumeRevision, newestReceived) = (revision + 1, revision)
         guard let first = next, first <= revision else { return }
         let missing = expected(first...revision, model)
         guard missing.isEmpty else {
@@ -154,7 +188,7 @@ struct WatchOracle {
             }
             return
         }
-        guard let first = next, first <= response.compactRevision,
+        guard let first = next, first < response.compactRevision,
             response.compactRevision <= model.compacted
         else {
             throw Violation(

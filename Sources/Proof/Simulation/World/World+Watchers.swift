@@ -66,8 +66,8 @@ extension World {
         clients.watcherOfStream[stream] = position
         var count = 0
         for watch in old.prefix(4) {
-            guard let next = watch.next, clients.random.chance(700) else { continue }
-            ask(for: WatchOracle(watch.wish, start: next), on: position)
+            guard watch.next != nil, clients.random.chance(700) else { continue }
+            ask(for: watch.resumed, on: position)
             count += 1
         }
         if count == 0 { ask(for: newWatch(), on: position) }

@@ -1,9 +1,16 @@
 /// Progress notifications. Clients take one for a bookmark, so none is sent while the hub is busy:
 /// a synced watcher may then still lack events.
+///
+/// A bookmark must not move back either, because etcd's Go client resumes from the last one:
+/// 1. A client receives revision 9, and resumes at 10 on a member that has applied only 4.
+/// 2. That member reports progress at 4.
+/// 3. After the next reconnection, the client resumes at 5 and receives 5 to 9 again.
 extension WatchHub {
-    /// Answers a progress request if every watcher of the stream is synced; drops it otherwise.
+    /// Answers a progress request if every watcher of the stream is synced, and none is ahead of this
+    /// member; drops it otherwise, as etcd does.
     public mutating func progress(stream: UInt64, into deliveries: inout [WatchDelivery]) {
-        guard let state = streams[stream], !state.watchers.isEmpty, state.unsyncedCount == 0
+        guard let state = streams[stream], !state.watchers.isEmpty, state.unsyncedCount == 0,
+            !state.hasWatcher(aheadOf: revision)
         else { return }
         guard !isBusy else {
             progressRequests.insert(stream)
@@ -32,7 +39,7 @@ extension WatchHub {
         for _ in 0..<portions.visits {
             guard let watcher = watchers.next() else { break }
             let isQuiet: Bool = !watcher.wasServed && !watcher.stream.isPaused
-            if watcher.progressNotify, watcher.isSynced, isQuiet {
+            if watcher.progressNotify, watcher.isSynced, isQuiet, !watcher.isAhead(of: revision) {
                 deliver(.progress, to: watcher, into: &deliveries)
             }
             watcher.wasServed = false

@@ -110,7 +110,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
             next: request.startRevision == 0 ? revision + 1 : request.startRevision)
         watcher.stagedValues = stagedValues
         deliver(.created, to: watcher, into: &deliveries)
-        state.add(watcher)
+        state.add(watcher, at: revision)
         watchers.add(watcher)
         state.unsyncedCount += 1
         watcherCount += 1

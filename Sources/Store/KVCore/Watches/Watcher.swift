@@ -56,6 +56,9 @@ final class Watcher {
         if suspendedAt.take() != nil { batch = EventBatch() }
     }
 
+    /// Whether the client's position is beyond a store at this revision.
+    func isAhead(of revision: Int64) -> Bool { nextRevision - 1 > revision }
+
     func wants(_ version: VersionStorage) -> Bool {
         version.modRevision >= nextRevision
             && !filters.contains(version.isTombstone ? .noDelete : .noPut)
@@ -70,6 +73,8 @@ final class WatchStream {
     private(set) var watchers: [Int64: Watcher] = [:]
     /// The same watchers, in an order that depends only on the calls.
     private(set) var ordered: [Watcher] = []
+    /// Includes every watcher that is ahead of the store, so that a progress request visits no other.
+    private var aheadIDs: Set<Int64> = []
     var nextID: Int64 = 0
     var isPaused = false
     var isClosed: Bool = false
@@ -79,17 +84,28 @@ final class WatchStream {
 
     init(id: UInt64) { self.id = id }
 
-    func add(_ watcher: Watcher) {
+    func add(_ watcher: Watcher, at revision: Int64) {
         watchers[watcher.id] = watcher
+        if watcher.isAhead(of: revision) { aheadIDs.insert(watcher.id) }
         watcher.streamSlot = ordered.count
         ordered.append(watcher)
     }
 
     func remove(_ watcher: Watcher) {
         watchers[watcher.id] = nil
+        aheadIDs.remove(watcher.id)
         ordered.swapAt(watcher.streamSlot, ordered.count - 1)
         ordered[watcher.streamSlot].streamSlot = watcher.streamSlot
         ordered.removeLast()
+    }
+
+    /// The result does not depend on the order of the set.
+    func hasWatcher(aheadOf revision: Int64) -> Bool {
+        while let id = aheadIDs.first {
+            if watchers[id]?.isAhead(of: revision) == true { return true }
+            aheadIDs.remove(id)
+        }
+        return false
     }
 
     func publishedBytes(inTurn turn: Int) -> Int { published.turn == turn ? published.bytes : 0 }
