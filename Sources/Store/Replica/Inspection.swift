@@ -33,6 +33,8 @@ extension Replica {
     package var configuration: Configuration { node.core.configuration }
     /// Index of the entry that brought it.
     package var configurationIndex: LogIndex { node.core.configurationIndex }
+    /// The change of the voters that this leader may propose at any moment.
+    package var heldChange: MembershipChange? { membership.heldChange }
     /// Number of configurations in the log behind an index.
     package func configurations(behind index: LogIndex) -> Int {
         node.core.configurations(behind: index)

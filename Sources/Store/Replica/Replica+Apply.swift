@@ -159,6 +159,10 @@ extension Replica {
             node.effects.append(.peerFault(sender, error))
             return
         }
+        // It would hide the entries that an older copy of the directory lacks; see `Introductions`.
+        guard node.now >= introductions.silentUntil else {
+            return snapshots.discardIncoming(mark, &node)
+        }
         snapshots.incoming = snapshot
         node.core.step(.snapshotReceived(mark, from: sender, term: term), now: node.now)
         settle()

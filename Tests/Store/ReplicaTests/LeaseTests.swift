@@ -239,6 +239,25 @@ struct SnapshotTests {
         try cluster.nodes[position].disk.list().compactMap(SnapshotName.index).count
     }
 
+    @Test("a renewal that clears a checkpoint needs no second leadership round")
+    func renewalAfterCheckpoint() throws {
+        var settings = TestCluster.fastSettings
+        settings.leaseCheckpointMicroseconds = 2_000_000
+        let cluster = try TestCluster(size: 3, seed: 5, settings: settings)
+        cluster.run(microseconds: 3_000_000)
+        let leader = try #require(cluster.leaderPosition)
+        let lease = try cluster.grant(seconds: 60, on: leader)
+        cluster.run(microseconds: 4_500_000)
+        let node = try #require(cluster.nodes[leader].running)
+        let before = node.replica.lastIndex
+        let renewal = cluster.leaseCall(.leaseKeepAlive, lease, on: leader)
+        for _ in 0..<10_000 where node.replica.appliedIndex <= before {
+            #expect(cluster.responses[renewal] == nil)
+            cluster.run(microseconds: 10)
+        }
+        #expect(cluster.succeeded(renewal))
+    }
+
     @Test("a checkpoint takes no part of a second away")
     func checkpointRounding() {
         var clock = LeaseClock()

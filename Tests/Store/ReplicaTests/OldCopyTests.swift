@@ -1,3 +1,4 @@
+import DurableLog
 import KVCore
 import RaftCore
 import TestSupport
@@ -79,6 +80,28 @@ struct OldCopyTests {
         #expect(frames(of: 0, cluster) == sent + 1)
         cluster.connect(0, 2)
         #expect(isOutdated(cluster.nodes[0].stopped))
+    }
+
+    @Test("a silent copy takes no snapshot, which would hide the entries that it lacks")
+    func snapshotDuringSilence() throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        let leader = try #require(cluster.leaderPosition)
+        let (victim, witness) = ((leader + 1) % 3, (leader + 2) % 3)
+        let copy = cluster.nodes[victim].disk
+        put(600, to: cluster, on: leader)
+        cluster.crash(victim)
+        cluster.run(microseconds: 10_000)
+        cluster.nodes[victim].disk = copy
+        try cluster.start(victim, reaching: [])
+        let source = try #require(cluster.nodes[leader].running)
+        let lastIndex = cluster.nodes[victim].status?.lastIndex
+        cluster.stream(
+            from: leader, to: victim, file: SnapshotName.file(source.replica.snapshotIndex),
+            term: source.replica.term)
+        #expect(cluster.nodes[victim].status?.lastIndex == lastIndex)
+        cluster.connect(victim, witness)
+        #expect(isOutdated(cluster.nodes[victim].stopped))
     }
 
     @Test("a member that starts again doesn't wait for ever for one that is out of reach")

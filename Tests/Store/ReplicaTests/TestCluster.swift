@@ -327,7 +327,7 @@ final class TestCluster {
         }
     }
 
-    private func stream(from: Int, to: Int, file: String, term: Term) {
+    func stream(from: Int, to: Int, file: String, term: Term) {
         let target = nodes[to]
         var succeeded = false
         if target.running != nil, !cut.contains([from, to]),

@@ -145,6 +145,9 @@ extension World {
 
     /// Stores a snapshot and tells the member. Returns whether it could be stored.
     private func receive(_ snapshot: Member.ReceivedSnapshot, at member: Member) -> Bool {
+        // A snapshot has a connection of its own, whose hello comes first.
+        tellRecord(of: member, by: snapshot.sender)
+        guard member.isRunning else { return false }
         let loaded = store(snapshot, on: member)
         if member.disk.hasLostPower {
             losePower(member)

@@ -35,7 +35,7 @@ extension World {
             in: start + faults.random.draw(UInt64(50_000)...500_000))
     }
 
-    private func copyDirectory(of member: Member) {
+    func copyDirectory(of member: Member) {
         let process = member.process!
         member.copy = Member.Copy(
             disk: member.disk, start: member.start, lastIndex: process.replica.lastIndex,
@@ -151,9 +151,15 @@ extension World {
     /// A peer says what it has on record of a member's directory, before anything else on a connection.
     func introduce(_ peer: Int, to member: Member) {
         guard let connection = network.connection(member.position, peer),
-            member.introductions.updateValue(connection, forKey: peer) != connection,
-            let record = members[peer].process?.replica.directoryRecord(of: member.id)
+            member.introductions.updateValue(connection, forKey: peer) != connection
         else { return }
+        tellRecord(of: member, by: peer)
+    }
+
+    func tellRecord(of member: Member, by peer: Int) {
+        guard let record = members[peer].process?.replica.directoryRecord(of: member.id) else {
+            return
+        }
         deliver(.directoryRecord(record), to: member)
     }
 
@@ -164,12 +170,12 @@ extension World {
         if members[receiver].process?.replica.removedMemberIDs.contains(member.id) == true {
             return
         }
-        // Neither its zone and priority nor denying that it leads promises anything.
-        if case .placement? = try? PeerCodec.decode(frame, from: member.id, to: 0) { return }
-        if case .leaseAnswer(let answer)? = try? PeerCodec.decode(frame, from: member.id, to: 0),
-            case .notLeader = answer.outcome
-        {
-            return
+        // Neither its zone and priority nor denying that it leads depends on the directory. A refusal
+        // is about a request to this very process, which has proposed nothing.
+        switch try? PeerCodec.decode(frame, from: member.id, to: 0) {
+        case .placement, .forwardRefused, .memberRefused: return
+        case .leaseAnswer(let answer): if case .notLeader = answer.outcome { return }
+        case .raft, .forward, .leaseCall, .memberCall, .stateWanted, .leaderHold, nil: break
         }
         guarded { () throws(Violation) in
             throw Violation("OldCopiesStayOut", "\(member.id) takes part with an older directory")

@@ -138,13 +138,20 @@ extension World {
     }
 
     /// Members that are a majority in every configuration a healthy member might go by.
-    private func chooseMajority() -> [Int] {
+    func chooseMajority() -> [Int] {
         // A member that is down may go by a configuration that no other one knows.
         for member in members where !member.isRunning { repair(member) }
         var configurations: [Configuration] = []
         for member in members where member.isRunning && !member.isOutdated {
             let configuration = member.process!.replica.configuration
             if !configurations.contains(configuration) { configurations.append(configuration) }
+            // A staging member may have proven its contact already. No leader can know that it is
+            // about to fail.
+            if case .promote(let id) = member.process!.replica.heldChange,
+                !configuration.isVoter(id)
+            {
+                configurations.append(Configuration(voters: configuration.voters + [id]))
+            }
         }
         let healthy = members.indices.filter { members[$0].isRunning && members[$0].isTrustworthy }
         var chosen: [Int] = []
@@ -161,6 +168,7 @@ extension World {
 
     /// Returns those that others reach as if they were well.
     private func breakTheRest() -> [Int] {
+        withdrawCopies()
         var reachable: [Int] = []
         for member in members where !healed.contains(member.position) {
             if scenario.disk.fillsEveryMicroseconds > 0, faults.random.chance(500),

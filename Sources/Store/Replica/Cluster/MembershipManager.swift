@@ -10,6 +10,9 @@ struct MembershipManager {
     private var catchUpRound: CatchUpRound = CatchUpRound()
     private var quorumChange: QuorumChange?
 
+    /// The change that waits for proof of its quorum, or for its turn in the log.
+    var heldChange: MembershipChange? { quorumChange?.change }
+
     /// Proposes a membership. A change isn't forwarded and doesn't wait for a leader: whoever asks
     /// for it has looked at the membership that it changes, and must look again after a failure.
     func acceptRecord(

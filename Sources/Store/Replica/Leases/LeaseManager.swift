@@ -144,10 +144,10 @@ struct LeaseManager {
                 .alive(secondsLeft: seconds, granted: seconds, index: node.store.appliedIndex),
                 &node)
         case .gone: answer(read, .gone(index: node.store.appliedIndex), &node)
-        case .isExpiring: reads.pending.putAside(read)
+        case .isExpiring: reads.pending.putAside(read, node)
         case .hasCheckpoint:
             guard expirer.clearCheckpoint(for: read, &node) else {
-                return reads.pending.putAside(read)
+                return reads.pending.putAside(read, node)
             }
             renew(read, &node, &reads)
         }
@@ -157,7 +157,9 @@ struct LeaseManager {
         _ read: LeaseRead, _ node: inout NodeState, _ reads: inout ReadPath
     ) {
         // The outcome of an expiry under way decides.
-        guard !expirer.clock.isExpiring(read.lease) else { return reads.pending.putAside(read) }
+        guard !expirer.clock.isExpiring(read.lease) else {
+            return reads.pending.putAside(read, node)
+        }
         guard let lease = node.store.lease(read.lease) else {
             return answer(read, .gone(index: node.store.appliedIndex), &node)
         }

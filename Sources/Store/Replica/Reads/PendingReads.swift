@@ -59,7 +59,8 @@ struct LeaseRead {
 }
 
 /// Reads in the three stages they go through: not asked for yet, asked for under a context, and
-/// confirmed for an index. Lease calls may be put aside before the first.
+/// confirmed for an index. Lease calls may be put aside before the first, or wait for an
+/// entry after the last.
 struct PendingReads {
     private struct Question {
         var context: UInt64
@@ -80,6 +81,8 @@ struct PendingReads {
     private var asked: [Question] = []
     private var refused: [UInt64] = []
     private var confirmed: [Confirmation] = []
+    /// Confirmed lease calls, by the index that must be applied before they are served again.
+    private var awaitingApply: MinHeap<UInt64> = MinHeap()
     /// What is taken out now, from `nextReady` on.
     private var ready: [UInt64] = []
     private var nextReady = 0
@@ -136,6 +139,14 @@ struct PendingReads {
     mutating func putAside(_ lease: LeaseRead) {
         add(lease)
         putAside.append(fresh.removeLast())
+    }
+
+    /// Takes back a confirmed lease call whose outcome depends on an entry of this leader's log. It needs
+    /// no second round unless the leader changes: with a long round trip, that would outlast the request.
+    mutating func putAside(_ lease: LeaseRead, _ node: borrowing NodeState) {
+        guard node.core.lastIndex > node.store.appliedIndex else { return putAside(lease) }
+        add(lease)
+        awaitingApply.push(node.core.lastIndex, fresh.removeLast())
     }
 
     /// What was put aside may be asked for.
@@ -205,6 +216,7 @@ struct PendingReads {
 
     /// Asks everything unanswered again: the leader or the link to it changed.
     mutating func restart() {
+        while let waiting = awaitingApply.popFirst() { fresh.append(waiting.value) }
         askRefusedAgain()
         askUnansweredAgain()
         refusalPause = Self.firstRefusalPauseMicroseconds
@@ -234,13 +246,21 @@ struct PendingReads {
                 return read
             }
             guard let position = confirmed.firstIndex(where: { $0.index <= applied }) else {
-                return nil
+                return popAwaitingApply(through: applied)
             }
             let confirmation = confirmed.remove(at: position)
             ready = confirmation.reads
             readySince = confirmation.time
             nextReady = 0
         }
+    }
+
+    private mutating func popAwaitingApply(through applied: LogIndex) -> PendingRead? {
+        while let first = awaitingApply.first, first.key <= applied {
+            awaitingApply.popFirst()
+            if let read = calls.remove(first.value) { return read }
+        }
+        return nil
     }
 
     var nextDeadline: Microseconds? {

@@ -1,0 +1,71 @@
+import DurableLog
+import KVCore
+import RaftCore
+import Testing
+
+@testable import Replica
+@testable import Simulation
+
+/// Rare histories in which the simulator itself must be fair to the members.
+@Suite("A scripted simulation run")
+struct ScriptedWorldTests {
+    /// Three members after some load, and a follower with an older copy of its directory.
+    private func worldWithCopy() throws -> (World, leader: Member, victim: Member) {
+        var scenario = Scenario()
+        scenario.members = 3
+        (scenario.settings.snapshotEntries, scenario.settings.reportMicroseconds) = (20, 500_000)
+        let world = World(seed: 1, scenario: scenario)
+        world.runUntil(4_000_000)
+        let leader = try #require(world.leadingMember)
+        let victim = try #require(world.members.first { $0 !== leader })
+        world.copyDirectory(of: victim)
+        world.runUntil(10_000_000)
+        try #require(world.bringBackCopy(of: victim) && world.violation == nil)
+        return (world, leader, victim)
+    }
+
+    @Test("a snapshot's hello tells an older copy what is on record")
+    func snapshotHello() throws {
+        let (world, leader, victim) = try worldWithCopy()
+        let process = try #require(leader.process)
+        world.transfer(
+            SnapshotName.file(process.replica.snapshotIndex), term: process.replica.term,
+            from: leader, boot: leader.boot, to: victim, .installer)
+        #expect(victim.condition.isHalted && world.violation == nil)
+    }
+
+    @Test("an older copy may refuse a forwarded write, but may not forward one")
+    func refusal() throws {
+        let (world, leader, victim) = try worldWithCopy()
+        let refusal = PeerMessage.forwardRefused(.init(sequences: [1], reason: nil))
+        world.checkOutdated(victim, sending: PeerCodec.encode(refusal), to: leader.position)
+        #expect(world.violation == nil)
+        let forward = PeerMessage.forward(term: 1, envelopes: [])
+        world.checkOutdated(victim, sending: PeerCodec.encode(forward), to: leader.position)
+        #expect("\(world.violation as Any)".contains("takes part with an older directory"))
+    }
+
+    @Test("a copy that few know about is withdrawn before the final partition")
+    func finalPartition() throws {
+        let (world, _, victim) = try worldWithCopy()
+        victim.isBarelyNoticed = true
+        world.heal()
+        #expect(victim.condition.isHalted)
+    }
+
+    @Test("the healed majority includes a member whose promotion is under way")
+    func promotion() throws {
+        var scenario = Scenario.steady(seed: 1)
+        scenario.members = 1
+        scenario.network.minDelayMicroseconds = 10_000
+        scenario.network.maxDelayMicroseconds = 10_000
+        let world = World(seed: 1, scenario: scenario)
+        while world.leadingMember?.process?.replica.heldChange != .promote(id: 2) {
+            try #require(world.now < scenario.faultMicroseconds && world.violation == nil)
+            world.runUntil(world.now + 1_000)
+        }
+        let voters = world.leadingMember?.process?.replica.configuration.voters
+        #expect(voters == [1])
+        for _ in 0..<20 { #expect(world.chooseMajority() == [0, 1]) }
+    }
+}
