@@ -60,7 +60,7 @@ final class ClientOutbox {
     func refuse(
         _ stream: StreamID, _ failure: RequestFailure, on connection: any ClientConnection
     ) {
-        note(stream, GRPCStatus(failure.error), detail: failure.detail, on: connection)
+        note(stream, failure.loggedStatus, detail: failure.detail, on: connection)
         tell(stream, failure, on: connection)
     }
 

@@ -97,7 +97,7 @@ final class ClientSession {
     /// Ends a unary call that the replica had.
     func fail(_ call: UnaryCallTag, _ failure: RequestFailure, _ past: CallPast) {
         outbox.journal.ended(
-            call, GRPCStatus(failure.error), detail: failure.detail, of: self, past)
+            call, failure.loggedStatus, detail: failure.detail, of: self, past)
         outbox.tell(call.stream, failure, on: connection)
         outbox.add(self)
     }

@@ -114,3 +114,8 @@ extension Principal {
         name.isEmpty ? nil : String(decoding: name, as: UTF8.self)
     }
 }
+
+extension RequestFailure {
+    /// The status for logs and traces, which never show a value.
+    var loggedStatus: GRPCStatus { GRPCStatus(error.code, redactedMessage ?? error.message) }
+}

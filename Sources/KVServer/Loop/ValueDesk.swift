@@ -206,9 +206,7 @@ private struct ValueChecker: Sendable {
     func checked(_ request: ClientRequest) -> Result<ClientRequest, RequestFailure> {
         let checks = ValueChecks(fault: { fault(of: $0, under: $1) }, revision: { revision })
         // What can't be read is refused by the replica.
-        if let fault = request.writes.flatMap({ checks.fault(in: $0) }) {
-            return .failure(RequestFailure(fault))
-        }
+        if let failure = request.writes.flatMap(checks.failure) { return .failure(failure) }
         var request = request
         request.extras += EntryExtras(checkedRules: revision).encode()
         return .success(request)

@@ -85,6 +85,8 @@ public struct RequestFailure: Error, Equatable, Sendable {
     public var error: EtcdError
     /// What an operator wants to know beyond that; empty when the text says it all.
     public var detail: String
+    /// What logs and traces show instead of the error's text, if that may quote a value.
+    public var redactedMessage: String?
 
     /// Creates a failure.
     public init(_ error: EtcdError, detail: String = "") {

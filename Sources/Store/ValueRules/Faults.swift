@@ -3,8 +3,7 @@ import JSONCoding
 
 /// Why a value doesn't fit its rule, for whoever wrote the value.
 ///
-/// It repeats numbers, names of members and what the rule says, but no other texts of the value:
-/// those may be secrets, and faults end up in logs.
+/// It may quote numbers and names from the value. Those may be secrets, so a member never logs it.
 public struct ValueFault: Error, Sendable, Hashable, CustomStringConvertible {
     /// Where it is wrong.
     public let place: TextPlace

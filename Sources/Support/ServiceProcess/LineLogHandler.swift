@@ -10,6 +10,9 @@ package enum LogFormat: String, Sendable {
 
 /// Writes one line per record to standard error: for people, or as a JSON object with fields.
 package struct LineLogHandler: LogHandler {
+    /// A message may quote a client's key, and `RepeatedLines` keeps many messages in memory.
+    private static let maxMessageBytes: Int = 16 << 10
+
     package var logLevel: Logger.Level = .info
     package var metadata: Logger.Metadata = [:]
     private let format: LogFormat
@@ -30,11 +33,16 @@ package struct LineLogHandler: LogHandler {
     }
 
     package func log(event: LogEvent) {
-        guard repeated.admits("\(event.message)") else { return }
+        var message: String = "\(event.message)"
+        if message.utf8.count > Self.maxMessageBytes {
+            message =
+                String(decoding: message.utf8.prefix(Self.maxMessageBytes), as: UTF8.self) + "…"
+        }
+        guard repeated.admits(message) else { return }
         var fields = metadata
         for (key, value) in event.metadata ?? [:] { fields[key] = value }
         let ordered = fields.sorted { $0.key < $1.key }.map { ($0.key, Self.json($0.value)) }
-        Self.write("\(event.message)", event.level, ordered, as: format)
+        Self.write(message, event.level, ordered, as: format)
     }
 
     /// Numbers that were given as such stay numbers.
@@ -62,8 +70,7 @@ package struct LineLogHandler: LogHandler {
             ]
             line = JSON.object(head + fields).text
         }
-        line += "\n"
-        writeToStandardError(Array(line.utf8))
+        writeToStandardError(Array((LogText.escaped(line) + "\n").utf8))
     }
 
     /// A line that can't be written is lost: there is nobody left to tell.

@@ -20,7 +20,7 @@ package enum ServiceManager {
         let descriptor = socket(AF_UNIX, type, 0)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        let message = Array(lines.joined(separator: "\n").utf8)
+        let message = Array(lines.map(LogText.escaped).joined(separator: "\n").utf8)
         withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { generic in
                 while sendto(

@@ -37,12 +37,16 @@ public struct ValueChecks: Sendable {
     }
 
     /// Why a request may not be carried out; nil if it may. Each put counts, whichever branch runs.
-    public func fault(in request: TxnRequest) -> EtcdError? {
-        do throws(EtcdError) {
-            try request.forEachWrite { write throws(EtcdError) in
+    public func failure(of request: TxnRequest) -> RequestFailure? {
+        do throws(RequestFailure) {
+            try request.forEachWrite { write throws(RequestFailure) in
                 // A value that stays was checked when it came.
                 guard case .put(let put) = write, !put.ignoreValue else { return }
-                if let fault = fault(put.value, put.key) { throw fault }
+                guard let fault = fault(put.value, put.key) else { return }
+                var failure: RequestFailure = RequestFailure(fault)
+                failure.redactedMessage =
+                    "martlet: \(String(decoding: put.key, as: UTF8.self)): validation rejected the value"
+                throw failure
             }
             return nil
         } catch {

@@ -107,7 +107,7 @@ struct WritePath {
         }
         guard EntryExtras(decoding: request.extras[...]).checkedRules == 0
         else { return propose(kind, body, for: request, &node) }
-        if let fault = valueChecks.fault(in: transaction) { throw RequestFailure(fault) }
+        if let failure = valueChecks.failure(of: transaction) { throw failure }
         var request = request
         request.extras += EntryExtras(checkedRules: valueChecks.revision()).encode()
         propose(kind, body, for: request, &node)
