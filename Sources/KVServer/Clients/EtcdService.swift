@@ -45,9 +45,7 @@ final class EtcdService: GRPCService {
         outbox = ClientOutbox(nodeName: configuration.name, journal: journal)
         ranges = RangeCalls(
             RangeStreams(loop: replica.loop, drainedBytes: limits.drainedBytes) { replica.view() })
-        unaryCalls = UnaryCalls(
-            replica: replica, ranges: ranges, journal: journal,
-            maxRequestBytes: configuration.maxRequestBytes)
+        unaryCalls = UnaryCalls(replica: replica, ranges: ranges, journal: journal)
         keepAlives = KeepAliveStreams(replica: replica, outbox: outbox)
         passwords = PasswordDesk(loop: replica.loop, cost: configuration.users.bcryptCost)
         tokens = TokenDesk(
@@ -86,6 +84,8 @@ final class EtcdService: GRPCService {
         guard certificatesNameUsers, connection is GRPCServerConnection,
             let name = connection.certificateName, !name.isEmpty
         else { return nil }
+        // No user has a longer name, and a log entry could not hold every such name.
+        guard name.utf8.count <= AuthState.maximumNameBytes else { return .impostor }
         return Principal(name: Array(name.utf8), provenAt: .max)
     }
 

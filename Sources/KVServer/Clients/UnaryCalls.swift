@@ -9,15 +9,11 @@ struct UnaryCalls {
     private let replica: ReplicaLoop
     private let ranges: RangeCalls
     private let journal: CallJournal
-    private let maxRequestBytes: Int
 
-    init(
-        replica: ReplicaLoop, ranges: RangeCalls, journal: CallJournal, maxRequestBytes: Int
-    ) {
+    init(replica: ReplicaLoop, ranges: RangeCalls, journal: CallJournal) {
         self.journal = journal
         self.replica = replica
         self.ranges = ranges
-        self.maxRequestBytes = maxRequestBytes
     }
 
     /// A stream begins; returns its tag's number.
@@ -33,12 +29,6 @@ struct UnaryCalls {
         let principal = session.takePrincipal(on: stream)
         let note = session.takeNote(on: stream)
         guard case .begun(let timeout) = UnaryStage(tag.number) else { return }
-        guard message.count <= maxRequestBytes else {
-            let detail = """
-                the request has \(message.count) bytes, --max-request-bytes allows \(maxRequestBytes)
-                """
-            return session.refuse(stream, RequestFailure(.requestTooLarge, detail: detail))
-        }
         if case .member(let change) = kind, let invalid = change.invalidURL(in: message) {
             let detail = "\"\(invalid)\" isn't of the form http://HOST:PORT or https://HOST:PORT"
             return session.refuse(stream, RequestFailure(.invalidMemberURLs, detail: detail))

@@ -133,7 +133,7 @@ final class CoordinationCall {
     }
 
     private func tellLeader(_ queue: WaitingQueue) {
-        store.transact([.range(queue.front)]) { [self] result in
+        store.transact(if: queue.visibilityChecks, [.range(queue.front)]) { [self] result in
             switch result {
             case .success(let outcome):
                 guard let leader = outcome.keyValues[0].first else { return fail(.nobodyLeads) }

@@ -28,7 +28,7 @@ final class LeaderObserver {
     }
 
     func look() {
-        store.transact([.range(queue.front)]) { [weak self] result in
+        store.transact(if: queue.visibilityChecks, [.range(queue.front)]) { [weak self] result in
             guard let self, !isPaused else { return }
             switch result {
             case .success(let outcome): found(outcome.keyValues[0].first, outcome)

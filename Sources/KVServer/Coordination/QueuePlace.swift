@@ -68,11 +68,13 @@ final class QueuePlace {
         let operations: [RequestOperation] = [
             .put(put), .range(RangeRequest(key: key[...])), .range(queue.front),
         ]
-        store.transact(operations) { [self] result in
+        store.transact(if: queue.visibilityChecks, operations) { [self] result in
             switch result {
             case .success(let outcome):
+                // Before cluster version 5, apply does not repeat the visibility checks, and a
+                // permission may have been revoked since the proposal.
                 guard let own = outcome.keyValues[1].first else {
-                    preconditionFailure("a transaction sees what it wrote")
+                    return fail(RequestFailure(.permissionDenied))
                 }
                 createRevision = own.numbers.createRevision
                 writtenRevision = own.numbers.modRevision
@@ -96,7 +98,7 @@ final class QueuePlace {
             .range(RangeRequest(key: key[...])),
             .range(queue.predecessor(ofPlaceAt: createRevision)),
         ]
-        store.transact(operations) { [self] result in
+        store.transact(if: queue.visibilityChecks, operations) { [self] result in
             guard !isGivenUp else { return }
             switch result {
             case .success(let outcome):

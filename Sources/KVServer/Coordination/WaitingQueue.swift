@@ -16,6 +16,16 @@ struct WaitingQueue {
     private var start: ArraySlice<UInt8> { name + [Self.separator] }
     private var end: ArraySlice<UInt8> { name + [Self.separator + 1] }
 
+    /// Comparisons that always hold, but are denied if the caller cannot see the whole queue. A range
+    /// omits staged values that the caller may not read, so two callers could both be at the front.
+    var visibilityChecks: [Compare] {
+        guard start.starts(with: ReservedKeys.start) else { return [] }
+        var check: Compare = Compare()
+        (check.key, check.rangeEnd) = (start, end)
+        (check.target, check.result, check.operand) = (.version, .greater, .version(-1))
+        return [check]
+    }
+
     /// Reads who is at the front.
     var front: RangeRequest { edge(.ascend) }
 

@@ -104,10 +104,10 @@ final class ReplicaLoop: @unchecked Sendable {
         self.stop = stop
         let valueDesk = ValueDesk(loop: loop)
         self.valueDesk = valueDesk
+        var settings = MemoryLimit.current.applied(to: configuration.replica, logger: logger)
+        settings.maxRequestBytes = configuration.maxRequestBytes
         self.replica = Replica(
-            recovered: recovered,
-            settings: MemoryLimit.current.applied(to: configuration.replica, logger: logger),
-            attributes: attributes,
+            recovered: recovered, settings: settings, attributes: attributes,
             boot: boot, seed: seed, now: 0,
             applyObserver: Replica.ApplyObserver(
                 begin: { applyRecord.begin($0) }, end: { applyRecord.end() }),

@@ -10,13 +10,16 @@ import KVCore
 extension Replica {
     /// Takes a call in, unless its caller is none of the users.
     mutating func accept(_ request: ClientRequest) {
+        if let failure = node.sizeFailure(of: request.body) {
+            return node.effects.append(.fail(request.id, failure))
+        }
         guard hasRoom(for: request) else { return }
         do throws(EtcdError) {
             guard !request.kind.needsPresentState || node.store.auth.isPristine else {
                 return reads.pending.add(
                     request.id, .call(Shared(request)), deadline: node.deadline(of: request))
             }
-            try admit(request)
+            try node.authorize(request)
         } catch {
             guard request.kind != .hashKV else { return node.fail(request.id, error, detail: "") }
             return reads.pending.add(
@@ -33,23 +36,11 @@ extension Replica {
     /// Takes in a call that has waited until this member's state was no older than the call.
     private mutating func acceptAfterRound(_ request: ClientRequest) {
         do throws(EtcdError) {
-            try admit(request)
+            try node.authorize(request)
         } catch {
             return node.fail(request.id, error, detail: "")
         }
         route(request)
-    }
-
-    private func admit(_ request: ClientRequest) throws(EtcdError) {
-        guard node.store.isAuthEnabled else { return }
-        switch request.kind.admission {
-        case .everybody: return
-        case .users: try node.store.checkUser(request.principal)
-        case .root: try node.store.checkRoot(request.principal)
-        }
-        if !node.store.appliesIndirectPermissions, let kind = request.kind.keyChangingEntry {
-            try node.store.checkIndirect(kind, request.body[...], by: request.principal)
-        }
     }
 
     /// Whether one more call may wait here; fails it if not.

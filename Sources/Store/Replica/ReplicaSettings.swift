@@ -17,6 +17,8 @@ public struct ReplicaSettings: Sendable {
     /// What is read at once for a range, while everything else waits; a larger one is read in
     /// steps. Chosen so that common ranges stay below it; where steps begin to pay isn't measured.
     public var directRange = RangeBounds(visits: 1_024, bytes: 256 << 10)
+    /// Bytes of a request or of a message on a watch stream.
+    public var maxRequestBytes: Int = .max
     /// Operations in each list of a transaction.
     public var maxTxnOperations = 128
     /// Entry bytes handed to the disk and not yet synced beyond which writes are refused.

@@ -38,6 +38,21 @@ extension Oracle {
             && call.versionFloor < ClusterRules.versionWithIndirectPermissions
     }
 
+    /// Whether a member may have denied quota to a user without a write permission.
+    func isDeniedToReader(_ call: Call, _ error: EtcdError) -> Bool {
+        let expected: EtcdError
+        if case .grant = call.request {
+            expected = .tooManyLeasesForReader
+        } else if case .will(_, .some) = call.request {
+            expected = .permissionDenied
+        } else {
+            return false
+        }
+        return error == expected
+            && users.refused(
+                [.writer], to: call.principal, with: .permissionDenied, since: call.usersFloor)
+    }
+
     /// Which keys hang on a lease, and what its last will writes, is certain only if nothing has changed since the
     /// call was made.
     private func isJudgeable(_ call: Call) -> Bool {

@@ -275,6 +275,7 @@ public struct Oracle {
                 guard
                     call.isRefused(with: error, maxOperations: maxOperations)
                         || isStranger(call, error) || isDeniedAttachment(call, error)
+                        || isDeniedToReader(call, error)
                         || error == SimulatedValidator.rejection
                 else {
                     throw Violation(

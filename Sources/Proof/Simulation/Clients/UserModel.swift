@@ -8,6 +8,8 @@ struct UserModel {
     enum Need {
         case user
         case root
+        /// To write any key at all.
+        case writer
         /// To read or write all keys of a range.
         case keys(Permission.Access, [UInt8], [UInt8])
     }
@@ -93,6 +95,7 @@ struct UserModel {
             switch need {
             case .user: true
             case .root: false
+            case .writer: permissions.contains { $0.access != .read && !$0.isEmptyRange }
             case .keys(let access, let key, let end):
                 Self.allow(
                     Span(key, end),
@@ -125,5 +128,11 @@ struct UserModel {
     private static func allow(_ wanted: Span, _ allowed: [Span]) -> Bool {
         let beginnings = [wanted.start] + allowed.compactMap(\.end).filter(wanted.holds)
         return beginnings.allSatisfy { key in allowed.contains { $0.holds(key) } }
+    }
+}
+
+extension Permission {
+    fileprivate var isEmptyRange: Bool {
+        !rangeEnd.isEmpty && rangeEnd != [0] && !key.lexicographicallyPrecedes(rangeEnd)
     }
 }

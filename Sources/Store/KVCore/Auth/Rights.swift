@@ -43,6 +43,9 @@ final class Rights: Sendable {
 
     var name: [UInt8] { user.name }
 
+    /// Whether there is no key that the caller may write.
+    var isReadOnly: Bool { !isRoot && writable.allSatisfy(\.isEmpty) }
+
     func has(role: [UInt8]) -> Bool { user.roles.contains(role) }
 
     /// How far from a key on all may be read, or written, by what a single role allows; nil if not even

@@ -46,6 +46,8 @@ struct RangeUnion: Sendable {
         }
     }
 
+    var isEmpty: Bool { pieces.isEmpty }
+
     /// Where the piece with this key ends; nil if the union doesn't hold it.
     func end(from key: ArraySlice<UInt8>) -> End? {
         let low = key.withUnsafeBytes(countOfPieces)

@@ -63,6 +63,9 @@ struct WatchManager: ~Copyable {
         guard node.restoreGate.mode == .open else {
             return node.effects.append(.watchFailed(stream, .noLeader))
         }
+        if let failure = node.sizeFailure(of: bytes) {
+            return node.effects.append(.watchFailed(stream, failure.error))
+        }
         let request: WatchRequest
         do throws(WireError) {
             request = try WatchRequest(decoding: bytes[...])

@@ -1,0 +1,36 @@
+import EtcdWire
+import KVCore
+
+/// The limits and permissions that a request passes before it costs any work. Requests that the server
+/// composes for a client, such as the transactions of a lock, pass them too.
+extension NodeState {
+    /// The failure for a message over `maxRequestBytes`.
+    @inline(__always)
+    func sizeFailure(of message: borrowing [UInt8]) -> RequestFailure? {
+        guard message.count > settings.maxRequestBytes else { return nil }
+        return RequestFailure(
+            .requestTooLarge,
+            detail: """
+                the request has \(message.count) bytes, --max-request-bytes allows \
+                \(settings.maxRequestBytes)
+                """)
+    }
+
+    /// Checks the caller against this member's state, which may be stale.
+    func authorize(_ request: ClientRequest) throws(EtcdError) {
+        guard store.isAuthEnabled else { return }
+        switch request.kind.admission {
+        case .everybody: return
+        case .users: try store.checkUser(request.principal)
+        case .root: try store.checkRoot(request.principal)
+        }
+        if case .leaseGrant = request.kind {
+            try store.checkLeaseGrant(by: request.principal)
+        } else if case .memory(.will) = request.kind {
+            try store.checkWill(request.body[...], by: request.principal)
+        }
+        if !store.appliesIndirectPermissions, let kind = request.kind.keyChangingEntry {
+            try store.checkIndirect(kind, request.body[...], by: request.principal)
+        }
+    }
+}
