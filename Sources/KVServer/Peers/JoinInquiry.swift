@@ -25,4 +25,21 @@ enum JoinInquiry {
             }
         }
     }
+
+    /// The cluster that a member serves; nil if it has no data, is fenced or does not respond.
+    static func clusterID(of member: Endpoint, by dialer: PeerDialer) -> EventLoopFuture<UInt64?> {
+        // Only a response about a known URL names the cluster. Any other lists the known URLs.
+        ask(member, for: [member.description], by: dialer).flatMap { reply in
+            guard case .answer(.unknown(let known)) = reply else {
+                return dialer.loop.makeSucceededFuture(reply)
+            }
+            return ask(member, for: known, by: dialer)
+        }.map { (reply: Reply) -> UInt64? in
+            switch reply {
+            case .answer(.taken(let occupant)): occupant.clusterID
+            case .answer(.welcome(let clusterID, _, _)): clusterID
+            case .answer(.unknown), .answer(.founding), .silence, .nothing: nil
+            }
+        }
+    }
 }

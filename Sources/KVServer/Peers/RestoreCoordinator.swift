@@ -26,13 +26,16 @@ final class RestoreCoordinator: @unchecked Sendable {
     private var isPollScheduled = false
     private var isClosed = false
 
-    /// - Parameter yielded: called once, when the member has durably given up its directory.
+    /// - Parameters:
+    ///   - source: the cluster that this member fences, if any.
+    ///   - yielded: called once, when the member has durably given up its directory.
     init(
-        _ record: RestoreRecord, directory: String, replica: ReplicaLoop, dialer: PeerDialer,
+        _ record: RestoreRecord, superseding source: UInt64?, directory: String,
+        replica: ReplicaLoop, dialer: PeerDialer,
         logger: Logger, yielded: @escaping () -> Void
     ) {
         let wait = Microseconds(dialer.timeouts.election.nanoseconds / 1_000)
-        session = RestoreSession(record, startupDeadline: replica.now + wait)
+        session = RestoreSession(record, startupDeadline: replica.now + wait, superseding: source)
         disk = PosixDisk(directory: directory)
         self.replica = replica
         self.dialer = dialer
@@ -76,13 +79,27 @@ final class RestoreCoordinator: @unchecked Sendable {
             for endpoint in Endpoint.all(session.durable.members[index].urls)
             where nextRequest[endpoint, default: .distantPast] <= .now() {
                 nextRequest[endpoint] = .distantFuture
-                RestoreInquiry.exchange(session.durable).send(to: endpoint, by: dialer)
-                    .whenSuccess { [self] response in
-                        nextRequest[endpoint] = .now() + Self.requestPause
-                        if let record = response.record { step(.record(record, from: index)) }
-                    }
+                ask(endpoint, at: index).whenSuccess { [self] input in
+                    nextRequest[endpoint] = .now() + Self.requestPause
+                    if let input { step(input) }
+                }
             }
         }
+    }
+
+    /// Asks an initial member for its record, or else for the cluster that it serves.
+    private func ask(_ endpoint: Endpoint, at index: Int) -> EventLoopFuture<RestoreSession.Input?>
+    {
+        RestoreInquiry.exchange(session.durable).send(to: endpoint, by: dialer)
+            .flatMap { [dialer] response in
+                guard response.isReachable, response.record == nil else {
+                    return dialer.loop.makeSucceededFuture(
+                        response.record.map { .record($0, from: index) })
+                }
+                return JoinInquiry.clusterID(of: endpoint, by: dialer).map { clusterID in
+                    clusterID.map { .cluster($0, from: index) }
+                }
+            }
     }
 
     @discardableResult

@@ -25,6 +25,7 @@ struct ClusterJoin {
     private let dialer: PeerDialer
     private let logger: Logger
     private let restore: RestoreRecord?
+    private let waitsForReplacement: Bool
 
     /// - Parameter restore: the record of a restored member that has yielded. It names the members.
     init(
@@ -32,6 +33,7 @@ struct ClusterJoin {
         logger: Logger
     ) throws(StartupError) {
         self.restore = restore
+        waitsForReplacement = configuration.waitsForMembers
         var (name, members) = (configuration.name, configuration.initialCluster)
         if let restore, let own = restore.own {
             (name, members) = (own.name, restore.members.map { ($0.name, $0.urls) })
@@ -55,6 +57,9 @@ struct ClusterJoin {
     func place(_ notice: inout WaitingNotice) throws(StartupError) -> Place {
         var lastContact = NIODeadline.now()
         var rejection: (error: StartupError, since: NIODeadline)?
+        // Set once the cluster knows this member with another directory. It then waits through all
+        // steps of its replacement, because a restart would change nothing.
+        var loss: StartupError?
         let list = others.map(\.description).joined(separator: ", ")
         logger.info("looking for the cluster to join", metadata: ["members": "\(others)"])
         while true {
@@ -70,15 +75,18 @@ struct ClusterJoin {
                     if place.restore != nil { return place }
                 case .answer(.unknown(let known)):
                     rejection = (unknown(known), rejection?.since ?? .now())
-                case .answer(.taken(let occupant)): throw taken(occupant)
+                case .answer(.taken(let occupant)):
+                    guard waitsForReplacement else { throw taken(occupant) }
+                    loss = taken(occupant)
                 // One that has no data knows of no cluster.
                 case .answer(.founding), .silence, .nothing: break
                 }
             }
-            if let rejection, .now() > rejection.since + dialer.timeouts.joinRejection {
+            if let loss {
+                notice.update(.error, "\(loss). Until then this member waits")
+            } else if let rejection, .now() > rejection.since + dialer.timeouts.joinRejection {
                 throw rejection.error
-            }
-            if isRestored {
+            } else if isRestored {
                 lastContact = .now()
                 notice.update(
                     .notice,
@@ -146,7 +154,9 @@ struct ClusterJoin {
             member \(id) ("\(occupant.name)") has run at \(peerURLs.joined(separator: ",")) already, with \
             another data directory
             """,
-            remedy: "give it that directory back, or replace it: kvctl member remove \(id), then "
-                + "kvctl member add")
+            remedy: """
+                give it that directory back, or replace the member: kvctl member replace \
+                \(occupant.name.isEmpty ? id : occupant.name)
+                """)
     }
 }

@@ -23,7 +23,7 @@ struct FoundingRound {
         /// Not every initial member has answered, or not as it should. One that runs and can't say what
         /// it knows isn't passed over, whatever the settings are.
         case wait(reason: String, isNeeded: Bool)
-        /// The cluster is there and knows this member with another directory.
+        /// The cluster is there and knows this member with another directory, or has added it.
         case lost(StartupError)
     }
 
@@ -42,6 +42,10 @@ struct FoundingRound {
             return .join(.init(clusterID: cluster, memberID: id, membership: membership))
         }
         if let occupant { return .lost(loss(of: occupant)) }
+        for case .answer(.welcome(let cluster, _, _)) in greeters
+        where others.isEmpty && cluster != clusterID {
+            return .lost(addition(to: cluster))
+        }
         var reasons = others.compactMap(complaint)
         let missing = others.filter(\.isMissing).map(\.description)
         if !missing.isEmpty {
@@ -91,6 +95,19 @@ struct FoundingRound {
             remedy: """
                 give them back, or make a new cluster of what is left: kvctl snapshot restore --help \
                 (\(replace) needs a majority that runs)
+                """)
+    }
+
+    /// A lone founder would serve an empty store at an address where a cluster expects its new member.
+    private func addition(to cluster: UInt64) -> StartupError {
+        .settings(
+            """
+            cluster \(String(cluster, radix: 16)) has added a member at \
+            \(peerURLs.joined(separator: ",")), but these settings would create a separate cluster
+            """,
+            remedy: """
+                set initial-cluster and initial-cluster-state as `kvctl member add` printed them, in \
+                the configuration file if there is one; or remove that member from the other cluster
                 """)
     }
 

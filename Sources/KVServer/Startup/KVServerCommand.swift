@@ -1,3 +1,4 @@
+import DataDirectory
 import Glibc
 import Logging
 import ServiceProcess
@@ -12,7 +13,7 @@ enum KVServerCommand {
         do throws(StartupError) {
             try run(arguments, environment: Variables.ofProcess())
         } catch {
-            let line = Array("Error: kvserver: \(error)\n".utf8)
+            let line = Array("Error: kvserver: \(LogText.escaped("\(error)"))\n".utf8)
             _ = write(STDERR_FILENO, line, line.count)
             exit(
                 arguments.first == "check" ? ExitStatus.failed.rawValue : error.exitStatus.rawValue)
@@ -31,6 +32,7 @@ enum KVServerCommand {
         case .documentation: print(SettingsPage.text, terminator: "")
         case .check:
             let settings = try GivenSettings(commandLine, environment: environment)
+            try checkIgnoredJoin(settings, environment)
             let check = try StartupCheck(settings)
             print(check.report)
             exit(check.problems.isEmpty ? 0 : ExitStatus.failed.rawValue)
@@ -39,12 +41,35 @@ enum KVServerCommand {
             signal(SIGHUP, SIG_IGN)
             CrashReport.leaveOutMemory()
             let settings = try GivenSettings(commandLine, environment: environment)
+            try checkIgnoredJoin(settings, environment)
             let configuration = try ServerConfiguration(settings)
             let logger = logger(settings)
             tell(settings, logger)
             for note in configuration.notes { logger.warning("\(note)") }
             try Server.run(configuration, logger: logger)
         }
+    }
+
+    /// `kvctl member add` prints variables, which a configuration file overrules. The added member would
+    /// then create a cluster of its own.
+    private static func checkIgnoredJoin(
+        _ settings: GivenSettings, _ environment: [String: String]
+    ) throws(StartupError) {
+        guard let file = settings.file, let flag = FlagTable["initial-cluster-state"],
+            let variable = Variables(environment).value(of: flag), variable.text == "existing",
+            settings.given(flag.name) == nil,
+            let directory = try? ServerConfiguration(settings).dataDirectory,
+            DirectoryContent(directory) != .member, RestoreYield.pending(in: directory) == nil
+        else { return }
+        throw .settings(
+            """
+            \(variable.name) is existing, but \(file) overrules all variables, and would create a new \
+            cluster
+            """,
+            remedy: """
+                put initial-cluster and "initial-cluster-state: existing" into that file, or unset the \
+                variable
+                """)
     }
 
     private static func logger(_ settings: GivenSettings) -> Logger {

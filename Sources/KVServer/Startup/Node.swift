@@ -68,6 +68,7 @@ final class Node: @unchecked Sendable {
             snapshotDisk: snapshotDisk, audit: audit, loop: loop, logger: logger
         ) { failure in
             logger.critical("stopping: \(failure)")
+            if case .log = failure { applyRecord.noteOrderlyStop() }
             exit.set(ExitStatus(failure).rawValue)
         }
         host = HostWatch(
@@ -124,9 +125,10 @@ final class Node: @unchecked Sendable {
     }
 
     /// Has a restored member look for others that were restored too. To be called before `start`.
-    func coordinate(_ restore: RestoreRecord, dialer: PeerDialer) {
+    func coordinate(_ restore: RestoreRecord, plan: FencingPlan?, dialer: PeerDialer) {
         peers.restore = RestoreCoordinator(
-            restore, directory: configuration.dataDirectory, replica: replica, dialer: dialer,
+            restore, superseding: plan?.sourceClusterID, directory: configuration.dataDirectory,
+            replica: replica, dialer: dialer,
             logger: logger
         ) { [loop, exit] in
             // After the response that tells the winner.

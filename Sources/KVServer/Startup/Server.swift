@@ -27,7 +27,10 @@ enum Server {
         let lock = try lock(configuration.dataDirectory)
         let applyRecord = try ApplyRecord(directory: configuration.dataDirectory)
         // Until there is something to hand over or to finish.
-        let early = SignalWatch(signals: stopSignals) { _ in _exit(ExitStatus.done.rawValue) }
+        let early = SignalWatch(signals: stopSignals) { _ in
+            applyRecord.noteOrderlyStop()
+            _exit(ExitStatus.done.rawValue)
+        }
         let loop = SocketLoop(idlePolling: configuration.idlePoll)
         let security = try ConnectionSecurity(
             configuration.tls, timeouts: configuration.peerTimeouts, loop: loop, logger: logger)
@@ -60,7 +63,9 @@ enum Server {
             try loop.submit {
                 ports.release()
                 probes.close()
-                if let restore { node.coordinate(restore, dialer: security.dialer) }
+                if let restore {
+                    node.coordinate(restore, plan: fencingPlan, dialer: security.dialer)
+                }
                 node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
                 try node.start()
             }.wait()
@@ -68,6 +73,7 @@ enum Server {
             throw StartupError.listening(error)
         }
         let signals = SignalWatch(signals: stopSignals) { number in
+            applyRecord.noteOrderlyStop()
             isStopRequested.store(true, ordering: .relaxed)
             logger.info("stopping", metadata: ["signal": "\(number)"])
             ServiceManager.notify("STOPPING=1", "STATUS=stopping")

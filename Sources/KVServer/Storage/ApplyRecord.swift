@@ -8,7 +8,7 @@ import Glibc
 /// power, which it needn't: it only has to tell a member that stops at the same entry twice.
 ///
 /// `@unchecked Sendable`: written by the replica's event loop alone once the member runs, and read
-/// by the main thread before that.
+/// by the main thread before that. Any thread may set `Slot.isOrderly`, which only the next run reads.
 final class ApplyRecord: @unchecked Sendable {
     private enum Slot {
         /// The entry being applied; zero between entries.
@@ -17,8 +17,10 @@ final class ApplyRecord: @unchecked Sendable {
         static let stopped = 1
         /// How often in a row it stopped there.
         static let count = 2
+        /// Nonzero if the run ended for a reason other than its entry.
+        static let isOrderly = 3
     }
-    private static let byteCount = 24
+    private static let byteCount = 32
     /// Stops at one entry after which the member no longer tries.
     static let patience: UInt64 = 2
 
@@ -47,8 +49,8 @@ final class ApplyRecord: @unchecked Sendable {
                 "\(path) can't be mapped: \(String(cString: strerror(errno)))",
                 remedy: "check the file system of --data-dir")
         }
-        // The mapping has room for the three numbers and lives as long as the process.
-        slots = page.bindMemory(to: UInt64.self, capacity: 3)
+        // The mapping has room for the four numbers and lives as long as the process.
+        slots = page.bindMemory(to: UInt64.self, capacity: 4)
         noteLastRun()
     }
 
@@ -66,17 +68,21 @@ final class ApplyRecord: @unchecked Sendable {
     }
 
     private func noteLastRun() {
-        let current = slots[Slot.current]
-        guard current != 0 else { return }
+        let (current, wasOrderly) = (slots[Slot.current], slots[Slot.isOrderly] != 0)
+        (slots[Slot.current], slots[Slot.isOrderly]) = (0, 0)
+        guard current != 0, !wasOrderly else { return }
         slots[Slot.count] = slots[Slot.stopped] == current ? slots[Slot.count] + 1 : 1
         slots[Slot.stopped] = current
-        slots[Slot.current] = 0
     }
 
     /// The entry that stopped this member too often, if there is one.
     var hopelessEntry: UInt64? {
         slots[Slot.count] >= Self.patience ? slots[Slot.stopped] : nil
     }
+
+    /// The process is about to end, on request or for a reason that no entry is to blame for. A large
+    /// entry may be in progress until then, and SIGKILL may follow if it takes too long.
+    func noteOrderlyStop() { slots[Slot.isOrderly] = 1 }
 
     /// The entry is about to be applied.
     func begin(_ index: UInt64) { slots[Slot.current] = index }

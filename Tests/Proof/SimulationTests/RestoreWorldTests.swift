@@ -24,14 +24,45 @@ struct RestoreWorldTests {
         check.isFinalPhase = true
         try check.acknowledged(by: 0, in: 1)
         try check.finish([.init(clusterID: 1)])
-        try check.joined(2)
+        try check.joined(2, by: 1)
         for second in [nil, .init(clusterID: 1), .init(clusterID: 2)] as [RestoreSafety.Outcome?] {
             #expect(throws: Violation.self) { try check.finish([.init(clusterID: 1), second]) }
         }
         #expect(throws: Violation.self) { try check.yielded(1) }
         #expect(throws: Violation.self) { try check.yielded(2) }
-        #expect(throws: Violation.self) { try check.joined(1) }
+        #expect(throws: Violation.self) { try check.joined(1, by: 1) }
         #expect(throws: Violation.self) { try check.acknowledged(by: 1, in: 3) }
+    }
+
+    @Test("the check rejects a minority's write beside the source cluster")
+    func checkBesideSource() throws {
+        var check = RestoreSafety(waitsForMajority: false)
+        check.sent(1, to: 0, in: 1)
+        check.reachedSource(from: 0, in: 1)
+        check.sent(2, to: 0, in: 1)
+        try check.acknowledged(1, in: 1, of: 3)
+        #expect(throws: Violation.self) { try check.acknowledged(2, in: 1, of: 3) }
+        try check.joined(1, by: 1)
+        try check.acknowledged(2, in: 1, of: 3)
+    }
+
+    @Test("only the cluster that a restore fences is no conflict")
+    func fencedSource() {
+        func mode(_ record: RestoreRecord, superseding source: UInt64?) -> RestoreGate.Mode {
+            var arbiter = RestoreArbiter(record, startupDeadline: 0, superseding: source)
+            arbiter.receive(clusterID: 77, from: 0)
+            return arbiter.gate(now: 0).mode
+        }
+        #expect(mode(side(2), superseding: nil) == .rejectsClients)
+        #expect(mode(side(2), superseding: 78) == .rejectsClients)
+        #expect(mode(side(2), superseding: 77) == .open)
+        var founder = RestoreArbiter(side(2), startupDeadline: 0, superseding: 77)
+        #expect(mode(founder.record.inherited(by: 3, previous: nil), superseding: nil) == .open)
+        // The source cluster began with a restore itself.
+        var source = side(1)
+        (source.clusterID, source.fingerprint) = (77, [2])
+        founder.receive(source, from: 0)
+        #expect(founder.gate(now: 0).mode == .open)
     }
 
     private func side(_ founder: UInt64) -> RestoreRecord {
@@ -68,6 +99,9 @@ struct RestoreWorldTests {
         (record.phase, record.hasClientWrites, record.members[3].isRemoved) = (.stopped, true, true)
         record.members[0].conflict = .init(
             clusterID: 9, hasSameSource: false, hasClientWrites: true)
+        record.members[2].conflict = .init(
+            clusterID: 8, hasSameSource: false, hasClientWrites: true, isRestored: false)
+        record.fencesSource = true
         let bytes = record.encoded()
         #expect(RestoreRecord(bytes) == record)
         for index in bytes.indices {

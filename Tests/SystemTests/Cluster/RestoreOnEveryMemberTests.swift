@@ -133,6 +133,34 @@ struct RestoreOnEveryMemberTests {
         }
     }
 
+    @Test("a member restored beside a live majority serves nothing", .needs(.curl))
+    func besideLiveCluster() async throws {
+        let cluster = try ProcessCluster(size: 3)
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        let (directory, file) = (cluster.dataDirectory(2), cluster.folder.path + "/backup")
+        try #require(try cluster.control("snapshot", "save", file).code == 0)
+        try #require(try cluster.control("put", "k", "new").code == 0)
+        cluster.kill9(2)
+        try FileManager.default.removeItem(atPath: directory)
+        try restore(cluster, 2, from: file)
+        try cluster.start(2)
+        try await cluster.waitForReadiness(2, saying: "not part of this restore")
+        #expect(try cluster.control("put", "k", "x", on: 2).errors.contains("member replace n2"))
+        // The conflict outlasts a restart during which the live cluster is unreachable.
+        for position in 0..<3 { cluster.kill9(position) }
+        try cluster.start(2)
+        try await cluster.waitForReadiness(2, saying: "not part of this restore")
+
+        cluster.kill9(2)
+        try FileManager.default.moveItem(atPath: directory, toPath: directory + ".old")
+        try cluster.startAll()
+        try await cluster.waitForReadiness(0)
+        let replaced = try cluster.control("member", "replace", "n2", on: 0)
+        try #require(replaced.code == 0, "\(replaced.errors)")
+        #expect(try cluster.control("get", "k", on: 2).output == "k\nnew\n")
+    }
+
     @Test("no member yields to a different source", .needs(.curl))
     func differentSources() async throws {
         let cluster = try ProcessCluster(size: 2)

@@ -217,6 +217,32 @@ struct StartupTests {
         #expect(result.errors.contains("start the version that wrote it"), "\(result.errors)")
     }
 
+    @Test("SIGTERM during an entry does not count as a crash")
+    func terminatedDuringEntry() async throws {
+        let cluster = try await stoppedMember()
+        let record = URL(fileURLWithPath: cluster.dataDirectory(0) + "/applying")
+        for _ in 0..<3 {
+            try cluster.start(0)
+            try await cluster.waitUntilServing()
+            #expect(cluster.terminate(0) == 0)
+            // As if entry 7 had been in progress.
+            var bytes = try Data(contentsOf: record)
+            bytes[0] = 7
+            try bytes.write(to: record)
+        }
+        // Later crashes count again.
+        for _ in 0..<2 {
+            try cluster.start(0)
+            try await cluster.waitUntilServing()
+            cluster.kill9(0)
+            var bytes = try Data(contentsOf: record)
+            bytes[0] = 7
+            try bytes.write(to: record)
+        }
+        try cluster.start(0)
+        try await eventually(cluster.log(0)) { cluster.log(0).contains("stopped this member") }
+    }
+
     @Test("a member that stopped at one entry twice names it and waits", .needs(.curl))
     func hopelessEntry() async throws {
         let cluster = try await stoppedMember()

@@ -1,7 +1,7 @@
 import Replica
 
 /// A restore on several members abandons no write and no member, and ends with at most one cluster
-/// that serves.
+/// that serves. A member that has reached the source cluster serves only with a majority.
 struct RestoreSafety {
     /// A member's state after all faults have ended.
     struct Outcome {
@@ -14,10 +14,17 @@ struct RestoreSafety {
     let waitsForMajority: Bool
     /// What each machine was restored from, by position.
     var sources: [Int: [UInt8]] = [:]
+    /// The machines that still serve the source cluster.
+    var sourceMembers: Set<Int> = []
     /// Set when the members have had time to find each other.
     var isFinalPhase = false
     private var written: Set<UInt64> = []
-    private var joinedClusters: Set<UInt64> = []
+    /// The machines that have joined each cluster after its founder.
+    private var joiners: [UInt64: Set<Int>] = [:]
+    /// The cluster that each machine was in when it last reached the source cluster.
+    private var warned: [Int: UInt64] = [:]
+    /// Writes that a machine received after that.
+    private var writesBesideSource: Set<RequestID> = []
     private(set) var yieldedClusters: Set<UInt64> = []
     private var serving: Set<Int> = []
 
@@ -31,8 +38,23 @@ struct RestoreSafety {
             "two clusters acknowledged writes although they had to wait for a majority")
     }
 
-    mutating func joined(_ cluster: UInt64) throws(Violation) {
-        joinedClusters.insert(cluster)
+    mutating func reachedSource(from position: Int, in cluster: UInt64) {
+        warned[position] = cluster
+    }
+
+    mutating func sent(_ write: RequestID, to position: Int, in cluster: UInt64) {
+        if warned[position] == cluster { writesBesideSource.insert(write) }
+    }
+
+    func acknowledged(_ write: RequestID, in cluster: UInt64, of count: Int) throws(Violation) {
+        try require(
+            !writesBesideSource.contains(write)
+                || 2 * (joiners[cluster, default: []].count + 1) > count,
+            "a minority acknowledged a write beside the source cluster")
+    }
+
+    mutating func joined(_ cluster: UInt64, by position: Int) throws(Violation) {
+        joiners[cluster, default: []].insert(position)
         try require(
             !yieldedClusters.contains(cluster), "a member joined a cluster that has yielded")
     }
@@ -40,7 +62,7 @@ struct RestoreSafety {
     mutating func yielded(_ cluster: UInt64) throws(Violation) {
         yieldedClusters.insert(cluster)
         try require(!written.contains(cluster), "a cluster yielded with an acknowledged write")
-        try require(!joinedClusters.contains(cluster), "a cluster yielded after a member joined it")
+        try require(joiners[cluster] == nil, "a cluster yielded after a member joined it")
     }
 
     /// - Parameter outcomes: by position; nil for a member that is still waiting to join.
@@ -48,7 +70,7 @@ struct RestoreSafety {
         let clusters = outcomes.compactMap { $0?.clusterID }
         let isSplit = Set(clusters).count > 1
         let isMixed = Set(sources.values).count > 1
-        for (position, outcome) in outcomes.enumerated() {
+        for (position, outcome) in outcomes.enumerated() where !sourceMembers.contains(position) {
             let name = "n\(position)"
             guard let outcome else {
                 try require(isMixed && sources[position] == nil, "\(name) never joined")
@@ -58,7 +80,9 @@ struct RestoreSafety {
             try require(
                 serving.contains(position) == hasMajority,
                 "\(name) \(hasMajority ? "does not serve with" : "serves without") a majority")
-            try require(outcome.gate.isConflict == isSplit, "\(name) is wrong about a conflict")
+            try require(
+                outcome.gate.isConflict == (isSplit || !sourceMembers.isEmpty),
+                "\(name) is wrong about a conflict")
             try require(outcome.isVoter, "\(name) never became a voter")
             try require(
                 sources[position] ?? outcome.source == outcome.source,
@@ -66,7 +90,7 @@ struct RestoreSafety {
         }
         // Without writes, only two sides that both have other members cannot be merged.
         try require(
-            !isSplit || isMixed || !waitsForMajority || joinedClusters.count > 1,
+            !isSplit || isMixed || !waitsForMajority || joiners.count > 1,
             "clusters that could have been merged remain apart")
     }
 

@@ -7,6 +7,7 @@ import Replica
 extension RestoreWorld {
     func start(_ machine: Machine) throws {
         machine.isUp = true
+        guard !machine.servesSource else { return }
         drawFault(on: machine)
         var identity = try DirectoryIdentity.load(from: &machine.disk)
         let record = try RestoreRecord.load(from: &machine.disk, identity: identity)
@@ -40,6 +41,7 @@ extension RestoreWorld {
             return
         }
         for index in process.session.arbiter.membersToAsk {
+            if machines[index].servesSource { askForCluster(machines[index], from: machine) }
             ask(machines[index], .record(record, from: machine.position), from: machine) {
                 try self.step(.record($0, from: index), on: machine)
             }
@@ -71,6 +73,18 @@ extension RestoreWorld {
         send(from: machine, to: other) { [self] in
             guard let record = try step(input, on: other), machine.boot == boot else { return }
             send(from: other, to: machine) { try received(record) }
+        }
+    }
+
+    private func askForCluster(_ other: Machine, from machine: Machine) {
+        let boot: UInt64 = machine.boot
+        send(from: machine, to: other) { [self] in
+            guard machine.boot == boot else { return }
+            send(from: other, to: machine) { [self] in
+                let input = RestoreSession.Input.cluster(Self.sourceClusterID, from: other.position)
+                guard let record = try step(input, on: machine) else { return }
+                check.reachedSource(from: machine.position, in: record.clusterID)
+            }
         }
     }
 
@@ -109,7 +123,7 @@ extension RestoreWorld {
             try RecoveredReplica.initialize(
                 &machine.disk, identity: identity, membership: membership, isJoining: true,
                 settings: settings.log)
-            try check.joined(side.clusterID)
+            try check.joined(side.clusterID, by: machine.position)
             restart(machine, in: 1_000)
         }
     }
@@ -145,7 +159,11 @@ extension RestoreWorld {
     private func carryOut(_ effect: ReplicaEffect, on machine: Machine, _ process: Process) throws {
         let identity = process.replica.identity
         switch effect {
-        case .respond: try check.acknowledged(by: machine.position, in: identity.clusterID)
+        case .respond(let answers):
+            try check.acknowledged(by: machine.position, in: identity.clusterID)
+            for answer in answers {
+                try check.acknowledged(answer.request, in: identity.clusterID, of: machines.count)
+            }
         case .sendPeer(let peer, let frame):
             guard let other = self.machine(running: peer) else { return }
             send(from: machine, to: other) {

@@ -8,7 +8,8 @@ import Replica
 ///
 /// `World` follows one log, while here each restored directory begins a cluster of its own. Replicas,
 /// restore sessions and their files are the production code. Members start at different times, lose
-/// power and are partitioned while clients write; then all faults end.
+/// power and are partitioned while clients write; then all faults end. In some runs, initial members
+/// still serve the cluster that the backup was taken from.
 final class RestoreWorld {
     final class Process {
         var replica: Replica
@@ -30,6 +31,8 @@ final class RestoreWorld {
         var boot: UInt64 = 0
         /// Nil while the machine is down or has no directory.
         var process: Process?
+        /// Whether it still serves the source cluster, of which only the id is simulated.
+        var servesSource: Bool = false
 
         init(position: Int, disk: SimulatedDisk) { (self.position, self.disk) = (position, disk) }
     }
@@ -119,12 +122,16 @@ final class RestoreWorld {
         let (isMixed, isPartitioned) = (random.chance(200), random.chance(600))
         let latestStart: Microseconds = random.chance(500) ? 300_000 : 4_000_000
         let first = random.index(count)
+        let hasLiveSource: Bool = random.chance(250)
         cutUntil = Array(repeating: Array(repeating: 0, count: count), count: count)
         for position in 0..<count {
             let disk = SimulatedDisk(random: random.forked(UInt64(position)))
             let machine = Machine(position: position, disk: disk)
             machines.append(machine)
-            if position == first || random.chance(800) {
+            if hasLiveSource, position != first, random.chance(600) {
+                machine.servesSource = true
+                check.sourceMembers.insert(position)
+            } else if position == first || random.chance(800) {
                 try restore(machine, of: count, source: isMixed && random.chance(400) ? 2 : 1)
             }
             for other in 0..<position where isPartitioned && random.chance(600) {
@@ -144,6 +151,7 @@ final class RestoreWorld {
 
     /// Member ids are the cluster id plus the machine's position.
     static let clusterIDStep: UInt64 = 16
+    static let sourceClusterID: UInt64 = 100 * clusterIDStep
 
     private func restore(_ machine: Machine, of count: Int, source: UInt8) throws {
         let cluster = UInt64(machine.position + 1) * Self.clusterIDStep
@@ -233,6 +241,9 @@ final class RestoreWorld {
         var body: [UInt8] = []
         put.encode(into: &body)
         nextRequest += 1
+        if let cluster = machine.process?.replica.identity.clusterID {
+            check.sent(nextRequest, to: machine.position, in: cluster)
+        }
         try deliver(
             .requests([ClientRequest(id: nextRequest, kind: .put, body: body)]), to: machine)
     }

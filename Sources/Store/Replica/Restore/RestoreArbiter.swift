@@ -12,9 +12,15 @@ package struct RestoreArbiter: Sendable {
     private let startupDeadline: Microseconds
     /// The latest record from each initial member since this start, by position in `members`.
     private var received: [RestoreRecord?]
+    /// The cluster that this member fences.
+    private let supersededClusterID: UInt64?
 
-    package init(_ record: RestoreRecord, startupDeadline: Microseconds) {
+    package init(
+        _ record: RestoreRecord, startupDeadline: Microseconds, superseding source: UInt64? = nil
+    ) {
         self.record = record
+        if source != nil { self.record.fencesSource = true }
+        supersededClusterID = source
         self.startupDeadline = startupDeadline
         received = record.members.map { _ in nil }
     }
@@ -54,10 +60,8 @@ package struct RestoreArbiter: Sendable {
 
     /// Takes in the record of the initial member at this position.
     package mutating func receive(_ other: RestoreRecord, from index: Int) {
+        guard listens(to: index) else { return }
         let member = record.members[index]
-        guard record.phase == .active, member.id != record.memberID, !member.isRemoved else {
-            return
-        }
         received[index] = other
         record.members[index].conflict = nil
         guard other.clusterID != record.clusterID else { return merge(other) }
@@ -70,11 +74,34 @@ package struct RestoreArbiter: Sendable {
         let loses = other.outranks(record)
         if hasSameSource, loses ? record.canYield : other.canYield {
             if loses { record.phase = .stopped }
-        } else {
+        } else if hasSameSource || !maySupersede(other.clusterID) {
             record.members[index].conflict = RestoreRecord.Conflict(
                 clusterID: other.clusterID, hasSameSource: hasSameSource,
                 hasClientWrites: other.hasClientWrites)
         }
+    }
+
+    /// Takes in that the initial member at this position serves a cluster, and has no record.
+    ///
+    /// The conflict lasts until that member joins or is restored. Silence does not end it: the other
+    /// cluster may only be unreachable.
+    package mutating func receive(clusterID: UInt64, from index: Int) {
+        guard listens(to: index), clusterID != record.clusterID, !maySupersede(clusterID) else {
+            return
+        }
+        received[index] = nil
+        record.members[index].conflict = RestoreRecord.Conflict(
+            clusterID: clusterID, hasSameSource: false, hasClientWrites: true, isRestored: false)
+    }
+
+    private func listens(to index: Int) -> Bool {
+        let member: RestoreRecord.Member = record.members[index]
+        return record.phase == .active && member.id != record.memberID && !member.isRemoved
+    }
+
+    /// Only a member that fences knows the source cluster. The others of its side rely on its reports.
+    private func maySupersede(_ clusterID: UInt64) -> Bool {
+        record.fencesSource && supersededClusterID ?? clusterID == clusterID
     }
 
     /// Takes in what another member of this side knows.
@@ -148,19 +175,37 @@ package struct RestoreArbiter: Sendable {
             hasAny ? "has client writes that the other lacks" : "has no client writes"
         }
         let others = conflicts.map { name, conflict in
-            """
-            \(name) is in cluster \(String(conflict.clusterID, radix: 16)), which was restored \
-            \(conflict.hasSameSource ? "separately" : "from a different source or member list") \
-            and \(writes(conflict.hasClientWrites))
-            """
+            let cluster: String = "\(name) is in cluster \(String(conflict.clusterID, radix: 16))"
+            guard conflict.isRestored else {
+                return "\(cluster), which is not part of this restore"
+            }
+            return """
+                \(cluster), which was restored \
+                \(conflict.hasSameSource ? "separately" : "from a different source or member list") \
+                and \(writes(conflict.hasClientWrites))
+                """
         }
         return """
             conflict: \(others.joined(separator: "; ")). This cluster \
             \(writes(record.hasClientWrites)), and \
             \(record.isEstablished ? "serves" : "rejects requests") with \(record.joinedCount) of \
-            \(record.members.count) initial members. Choose the cluster to keep. Save the other's \
+            \(record.members.count) initial members. \(remedy)
+            """
+    }
+
+    private var remedy: String {
+        let discarding: String = """
             writes with `kvctl snapshot save`, stop its members, move their data directories away, \
             and start them with --initial-cluster-state=existing
+            """
+        guard !record.isEstablished else {
+            return "Choose the cluster to keep. Save the other's \(discarding)"
+        }
+        return """
+            If the other cluster has a quorum and only this member's data was lost, keep that cluster: \
+            stop this member, move its data directory away, run `kvctl member replace \
+            \(record.own?.name ?? "NAME")` there, and start it as that command says. Otherwise choose the cluster to keep, \
+            which loses what only the other has. Save the other's \(discarding)
             """
     }
 }

@@ -37,6 +37,8 @@ package struct RestoreRecord: Equatable, Sendable {
         package var clusterID: UInt64
         package var hasSameSource: Bool
         package var hasClientWrites: Bool
+        /// False for a cluster without a record, such as the one that the backup was taken from.
+        package var isRestored: Bool = true
     }
 
     /// The steps in which a side gives way to another.
@@ -59,6 +61,8 @@ package struct RestoreRecord: Equatable, Sendable {
     /// Whether clients are rejected until a majority of the initial members has joined.
     package var waitsForMajority: Bool
     package var hasClientWrites = false
+    /// Whether a member of this side was restored with `--fence`.
+    package var fencesSource: Bool = false
     package var phase = Phase.active
 
     /// The record of a newly restored directory.
@@ -139,7 +143,7 @@ extension RestoreRecord: SealedRecord {
         }
         bytes.append(lengthPrefixed: fingerprint)
         for number in [clusterID, memberID, founderID] { bytes.append(littleEndian: number) }
-        bytes += [phase.rawValue, bits(waitsForMajority, hasClientWrites)]
+        bytes += [phase.rawValue, bits(waitsForMajority, hasClientWrites, fencesSource)]
         bytes.append(littleEndian: UInt32(members.count))
         for member in members {
             bytes.append(littleEndian: member.id)
@@ -150,7 +154,7 @@ extension RestoreRecord: SealedRecord {
             bytes.append(
                 bits(
                     member.isRemoved, conflict?.hasSameSource == true,
-                    conflict?.hasClientWrites == true))
+                    conflict?.hasClientWrites == true, conflict?.isRestored == false))
             bytes.append(littleEndian: conflict?.clusterID ?? 0)
         }
     }
@@ -167,6 +171,7 @@ extension RestoreRecord: SealedRecord {
         let flags = try reader.integer(UInt8.self)
         waitsForMajority = flags & 1 != 0
         hasClientWrites = flags & 2 != 0
+        fencesSource = flags & 4 != 0
         members = try reader.list(elementBytes: 26) { reader throws(MalformedBytes) in
             try Self.member(from: &reader)
         }
@@ -185,8 +190,9 @@ extension RestoreRecord: SealedRecord {
         member.isRemoved = flags & 1 != 0
         if clusterID != 0 {
             member.conflict = Conflict(
-                clusterID: clusterID, hasSameSource: flags & 2 != 0, hasClientWrites: flags & 4 != 0
-            )
+                clusterID: clusterID, hasSameSource: flags & 2 != 0,
+                hasClientWrites: flags & 4 != 0,
+                isRestored: flags & 8 == 0)
         }
         return member
     }

@@ -11,6 +11,8 @@ package struct RestoreSession {
         case poll
         /// The record of the initial member at this position.
         case record(RestoreRecord, from: Int)
+        /// The cluster of the initial member at this position, which has no record.
+        case cluster(UInt64, from: Int)
         /// A member without data asks to join the side with this cluster id.
         case admission(clusterID: UInt64, member: MemberID)
     }
@@ -21,8 +23,11 @@ package struct RestoreSession {
     /// No entry up to this one is a client's.
     private var scannedIndex: LogIndex = 0
 
-    package init(_ record: RestoreRecord, startupDeadline: Microseconds) {
-        arbiter = RestoreArbiter(record, startupDeadline: startupDeadline)
+    /// - Parameter source: the cluster that this member fences, if any.
+    package init(
+        _ record: RestoreRecord, startupDeadline: Microseconds, superseding source: UInt64? = nil
+    ) {
+        arbiter = RestoreArbiter(record, startupDeadline: startupDeadline, superseding: source)
         durable = record
     }
 
@@ -37,6 +42,7 @@ package struct RestoreSession {
         switch input {
         case .poll: break
         case .record(let record, let index): arbiter.receive(record, from: index)
+        case .cluster(let clusterID, let index): arbiter.receive(clusterID: clusterID, from: index)
         case .admission(let clusterID, let member):
             isGranted = clusterID == durable.clusterID && arbiter.admit(member, now: now)
         }

@@ -1,0 +1,53 @@
+import Foundation
+import ProcessSupport
+import Testing
+
+@Suite("An empty member beside a running cluster", .serialized)
+struct EmptyMemberTests {
+    @Test("waits for its replacement with initial-cluster-state=existing", .needs(.curl))
+    func lostVolume() async throws {
+        let cluster = try ProcessCluster(size: 3)
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        cluster.kill9(2)
+        try FileManager.default.removeItem(atPath: cluster.dataDirectory(2))
+        try cluster.start(2, cluster.arguments(2) + ["--initial-cluster-state=existing"])
+        try await cluster.waitForReadiness(2, saying: "kvctl member replace n2")
+        #expect(try ProcessCluster.probe(cluster.clientPorts[2], "/livez").status == 200)
+        try await cluster.waitForReadiness(0)
+        let replaced = try cluster.control("member", "replace", "n2", on: 0)
+        try #require(replaced.code == 0, "\(replaced.errors)")
+        try await cluster.waitUntilServing()
+    }
+
+    @Test("creates no cluster of its own at a URL that a cluster has added")
+    func addedWithoutSettings() async throws {
+        let (cluster, added) = (try ProcessCluster(size: 1), try ProcessCluster(size: 1))
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        let url = "http://127.0.0.1:\(added.peerPorts[0])"
+        try #require(try cluster.control("member", "add", "n1", "--peer-urls", url).code == 0)
+        try added.start(0, added.arguments(0).filter { $0 != ProcessCluster.withoutWaiting })
+        #expect(try await added.exitCode(0, limit: .seconds(15)) == 64)
+        #expect(added.log(0).contains("would create a separate cluster"), "\(added.log(0))")
+        #expect(!FileManager.default.fileExists(atPath: added.dataDirectory(0) + "/identity"))
+        withExtendedLifetime(cluster) {}
+    }
+
+    @Test("does not start if a file overrules the variables for joining", arguments: [true, false])
+    func overruledVariables(isCheck: Bool) throws {
+        let cluster = try ProcessCluster(size: 1)
+        let file = cluster.folder.path + "/martlet.yaml"
+        try """
+        data-dir: \(cluster.dataDirectory(0))
+        listen-client-urls: http://127.0.0.1:\(cluster.clientPorts[0])
+        listen-peer-urls: http://127.0.0.1:\(cluster.peerPorts[0])
+        """.write(toFile: file, atomically: true, encoding: .utf8)
+        let result = try run(
+            ProcessCluster.program("kvserver").path,
+            (isCheck ? ["check"] : []) + ["--config-file", file],
+            environment: ["ETCD_INITIAL_CLUSTER_STATE": "existing"])
+        #expect(result.code == (isCheck ? 1 : 64))
+        #expect(result.errors.contains("initial-cluster-state: existing"), "\(result.errors)")
+    }
+}
