@@ -134,7 +134,7 @@ struct ReleasedDataTests {
 /// From `71f2882` on, the data also has users, history, validation rules, last wills and a rollout.
 /// `Python/released.py` compares all of it with the record.
 extension ReleasedDataTests {
-    private static let recordedVersions = ["71f2882"]
+    private static let recordedVersions = ["71f2882", "15df691"]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
 
@@ -149,7 +149,7 @@ extension ReleasedDataTests {
 
     @Test(
         "the whole state of data directories", .needs(.curl, .python3, .xz),
-        arguments: recordedVersions, ["single", "three"])
+        arguments: recordedVersions.map { ($0, "single") } + [("71f2882", "three")])
     func wholeState(version: String, archive: String) async throws {
         let isSingle = archive == "single"
         let cluster = try ProcessCluster(
@@ -179,13 +179,13 @@ extension ReleasedDataTests {
     func wholeRestoredState(version: String, isSnapshot: Bool) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
         let source = isSnapshot ? path("\(version)/single.snap") : cluster.folder.path + "/single"
-        if isSnapshot {
+        if !isSnapshot {
+            try unpack("\(version)/single.tar.xz", to: cluster.folder)
+        } else if version == "71f2882" {
             let status = try String(
                 contentsOfFile: path("\(version)/single.status.json"), encoding: .utf8)
             #expect(
                 try cluster.control("snapshot", "status", source, "-w", "json").output == status)
-        } else {
-            try unpack("\(version)/single.tar.xz", to: cluster.folder)
         }
         let result = try cluster.control(
             "snapshot", "restore", source, "--data-dir", cluster.dataDirectory(0))
@@ -201,7 +201,7 @@ extension ReleasedDataTests {
 
     @Test(
         "an agent serves its cached instances while no member runs", .needs(.curl, .xz),
-        arguments: recordedVersions)
+        arguments: ["71f2882"])
     func agent(version: String) async throws {
         let cluster = try ProcessCluster(size: 1)
         try unpack("\(version)/agent.tar.xz", to: cluster.folder)
@@ -220,6 +220,41 @@ extension ReleasedDataTests {
             try ProcessCluster.probe(ports[0], "/services/web").body == before
         }
         withExtendedLifetime(cluster) {}
+    }
+
+    @Test("an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz))
+    func registrations() async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        for name in ["agent", "single"] { try unpack("15df691/\(name).tar.xz", to: cluster.folder) }
+        let (directory, port) = (cluster.folder.path + "/agent", try Ports.free(1)[0])
+        let agent = try BackgroundCommand(
+            ProcessCluster.program("kvagent"),
+            [
+                "--config", directory + "/config", "--state", directory + "/state", "--node",
+                "second", "--address", "127.0.0.1", "--http", "127.0.0.1:\(port)", "--dns", "none",
+                "--consul-api", "--endpoints", cluster.endpoints, "--user", "root:sample-root",
+                "--consul-token-file", directory + "/token", "--consul-kv-prefix", "none",
+            ], in: cluster.folder)
+        // From the cache, while no member runs: shop-1 is drained.
+        try await eventually(agent.errors) {
+            let body = try ProcessCluster.probe(port, "/services/shop").body
+            return body.contains("8082") && body.contains(#""weight":7"#) && !body.contains("8081")
+        }
+        let registered = try ProcessCluster.probe(
+            port, "/v1/agent/services?token=sample-token-0123456789"
+        ).body
+        #expect(registered.contains(#""shop-1""#) && registered.contains(#""shop-2""#))
+        try cluster.start(
+            0,
+            cluster.arguments(0) + ["--name", "n1", "--data-dir", cluster.folder.path + "/single"])
+        try await cluster.waitForReadiness(0)
+        let user = "--user=root:sample-root"
+        // The second rule is in the log, after the snapshot.
+        for key in ["doc/a.yaml", "doc/b.yaml"] {
+            #expect(try cluster.control(user, "put", key, "[").errors.contains("the rule for"))
+        }
+        let listed = try cluster.control(user, "get", "--prefix", "/services/").output
+        #expect(listed.contains("/services/.critical/shop/shop-1") && listed.contains("repair"))
     }
 
     @Test("every flag and subcommand still exists", .needs(.python3), arguments: recordedVersions)
