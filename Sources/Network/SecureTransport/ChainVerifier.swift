@@ -80,16 +80,16 @@ struct ChainVerifier: Sendable {
         }
         try ParsedCertificate.validate(path + [anchor], for: purpose, now: now)
         for certificate in path { try checkPurpose(of: certificate) }
-        // Trusting a leaf certificate must not let its holder issue others.
-        guard anchor.facts.isSelfSigned || anchor.mayBeCA else {
+        // BoringSSL does not apply an anchor's basic constraints. Trusting a leaf certificate, even
+        // a self-signed one, must not let its holder issue others (RFC 5280, section 4.2.1.9).
+        guard anchor.mayBeCA else {
             throw .invalid(anchor.facts, reason: "it issued a certificate but is not a CA")
         }
-        // Released versions ignore these limits on a root and on CAs listed along with their root.
-        guard try !checkLineage(of: anchor) else { return }
-        try checkPurpose(of: anchor)
         guard path.count - 1 <= anchor.pathLimit else {
             throw .invalid(anchor.facts, reason: "path length constraint exceeded")
         }
+        // Released versions ignore the usage of a root and of CAs listed along with their root.
+        if try !checkLineage(of: anchor) { try checkPurpose(of: anchor) }
     }
 
     /// Checks that neither an anchor nor its issuers in the CA file are revoked. Returns whether

@@ -27,6 +27,7 @@ final class ParsedCertificate: @unchecked Sendable {
         martlet_certificate_may_issue(handle, other.handle)
     }
 
+    /// Whether it may issue certificates as a trust anchor. As in Go, version 1 always may.
     var mayBeCA: Bool { martlet_certificate_may_be_ca(handle) }
 
     /// The number of intermediate CAs allowed below it.
