@@ -12,11 +12,19 @@ package struct TLSMaterial: Sendable {
     package let chain: [CertificateFacts]
     /// The certificates in the CA file.
     package let authorities: [CertificateFacts]
+    private let contents: Contents
     private let verifier: ChainVerifier
     private var sessions = SessionValidity()
 
     /// The certificate that this side shows.
     package var certificate: CertificateFacts? { chain.first }
+
+    /// What the files hold. Each part can be replaced without the others.
+    private struct Contents: Sendable {
+        var identity: LoadedIdentity?
+        var trusted: [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)]
+        var revocations: RevocationList
+    }
 
     /// The earliest expiry of a CA that a session of this context relies on.
     private final class SessionValidity: Sendable {
@@ -35,18 +43,38 @@ package struct TLSMaterial: Sendable {
 
     /// - Parameter isServer: whether this side is connected to.
     init(_ options: TLSOptions, isServer: Bool) throws(TLSFileError) {
-        self.options = options
-        let identity = try LoadedIdentity.load(options.identity)
-        chain = identity?.facts ?? []
-        var trusted: [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)] = []
-        if let file = options.authorities {
-            trusted = try Self.certificates(try file.read(), of: file)
+        let contents = Contents(
+            identity: try LoadedIdentity.load(options.identity),
+            trusted: try Self.trusted(options), revocations: try Self.revocations(options))
+        try self.init(contents, options, isServer: isServer)
+    }
+
+    /// Reads the files again. The key pair, the CA file and the CRL each keep their previous content
+    /// if they are unusable, so that a half-finished renewal cannot delay a revocation.
+    func reloaded(isServer: Bool) -> (material: TLSMaterial, errors: [TLSFileError]) {
+        var errors: [TLSFileError] = []
+        var next = contents
+        do { next.trusted = try Self.trusted(options) } catch { errors.append(error) }
+        do { next.revocations = try Self.revocations(options) } catch { errors.append(error) }
+        do throws(TLSFileError) {
+            next.identity = try LoadedIdentity.load(options.identity)
+            return (try TLSMaterial(next, options, isServer: isServer), errors)
+        } catch {
+            next.identity = contents.identity
+            return ((try? TLSMaterial(next, options, isServer: isServer)) ?? self, errors + [error])
         }
+    }
+
+    private init(_ contents: Contents, _ options: TLSOptions, isServer: Bool) throws(TLSFileError) {
+        self.options = options
+        self.contents = contents
+        let (identity, trusted) = (contents.identity, contents.trusted)
+        chain = identity?.facts ?? []
         authorities = trusted.map(\.parsed.facts)
         verifier = ChainVerifier(
             anchors: options.authorities == nil && options.verifiesPeer
                 ? SystemTrust.anchors() : trusted.map(\.parsed),
-            revocations: try options.revocations.map(Self.revocations) ?? RevocationList(),
+            revocations: contents.revocations,
             purpose: isServer ? .clientAuth : .serverAuth,
             anchorSource: options.authorities?.title ?? "the system's list",
             revocationSource: options.revocations?.path ?? "")
@@ -89,7 +117,15 @@ package struct TLSMaterial: Sendable {
         }
     }
 
-    private static func revocations(_ file: TLSFile) throws(TLSFileError) -> RevocationList {
+    private static func trusted(
+        _ options: TLSOptions
+    ) throws(TLSFileError) -> [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)] {
+        guard let file = options.authorities else { return [] }
+        return try certificates(try file.read(), of: file)
+    }
+
+    private static func revocations(_ options: TLSOptions) throws(TLSFileError) -> RevocationList {
+        guard let file = options.revocations else { return RevocationList() }
         let bytes = try file.read()
         do throws(MalformedBytes) {
             return try RevocationList(bytes)
@@ -176,7 +212,7 @@ package struct TLSMaterial: Sendable {
 }
 
 /// A certificate with those that vouch for it, and its key.
-private struct LoadedIdentity {
+private struct LoadedIdentity: Sendable {
     var chain: [NIOSSLCertificate]
     var facts: [CertificateFacts]
     var key: NIOSSLPrivateKey

@@ -3,14 +3,13 @@ import NIOSSL
 
 /// Gives each new connection the newest state of a side's files.
 ///
-/// Files are looked at when somebody connects. While those that changed can't be used, as when only the
-/// certificate of a pair is there yet, the former ones go on. To be used from one place at a time: an event
-/// loop or an actor.
+/// The files are checked for changes on each connection. An unusable file, such as a certificate whose
+/// key has not arrived yet, keeps its previous content. Confined to one event loop or actor.
 package final class TLSSource {
     /// What came of files that changed.
     package enum Change {
         case reloaded(TLSMaterial)
-        /// The former ones go on.
+        /// This file keeps its previous content; changes to the others apply.
         case unusable(TLSFileError)
     }
 
@@ -40,12 +39,10 @@ package final class TLSSource {
         let newStamps = options.files.map { FileStamp($0.path) }
         guard newStamps != stamps || isOwnEnding else { return material }
         stamps = newStamps
-        do throws(TLSFileError) {
-            material = try TLSMaterial(options, isServer: isServer)
-            changed(.reloaded(material))
-        } catch {
-            changed(.unusable(error))
-        }
+        let (next, errors) = material.reloaded(isServer: isServer)
+        material = next
+        if errors.isEmpty { changed(.reloaded(material)) }
+        for error in errors { changed(.unusable(error)) }
         return material
     }
 

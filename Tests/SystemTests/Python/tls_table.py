@@ -236,6 +236,9 @@ def check_clients(root, rows):
             if row.error and not IS_ETCD:
                 logged = wait_for(lambda row=row, start=start: row.error in log()[start:], 5)
                 expect(f"{row.title}: {row.error!r} in {log()[start:]!r}", logged)
+        if not IS_ETCD:
+            # etcd rejects every handshake while its certificate and key mismatch.
+            check_partial_reload(root, ports)
         check_resumption(root, ports)
         check_peers(root, ports, [
             (None, True), ("IP:127.0.0.1", True), ("IP:192.0.2.1,DNS:localhost", True),
@@ -258,6 +261,18 @@ def check_resumption(root, ports):
     expect("CA about to expire", session or time.time() > valid_until)
     time.sleep(max(expired - time.time(), 0))
     expect("resumed after its CA's expiry", get(ports.client, tls, session), False)
+
+
+def check_partial_reload(root, ports):
+    """A revocation applies while another file is unusable."""
+    for path, broken in ("server.crt", Path(leaf(root).path).read_bytes()), ("anchors.crt", b"-"):
+        good, stolen = Path(path).read_bytes(), leaf(root)
+        expect(f"before {path} breaks", get(ports.client, context([stolen])))
+        install(path, broken)
+        install("crl", root.revoke(stolen))
+        expect(f"revoked while {path} is unusable", get(ports.client, context([stolen])), False)
+        expect(f"not revoked while {path} is unusable", get(ports.client, context([leaf(root)])))
+        install(path, good)
 
 
 def check_peers(root, ports, rows):
