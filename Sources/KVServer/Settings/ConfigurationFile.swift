@@ -13,7 +13,7 @@ enum ConfigurationFile {
             "",
             [
                 "allowed-hostname": "client-cert-allowed-hostname",
-                "allowed-cn": "client-cert-allowed-hostname",
+                "allowed-cn": "client-cert-allowed-cn",
             ]
         ),
         "peer-transport-security": (
@@ -25,6 +25,12 @@ enum ConfigurationFile {
         ),
         "socket-options": ("socket-", [:]),
         "discovery-config": ("discovery-", [:]),
+    ]
+
+    /// Keys for which etcd reads 0 as its default. Generated files spell out such zero values.
+    private static let zeroMeansDefault: Set<String> = [
+        "auth-token-ttl", "bcrypt-cost", "self-signed-cert-validity",
+        "warning-unary-request-duration", "watch-progress-notify-interval",
     ]
 
     /// Reads the settings of a file.
@@ -95,6 +101,7 @@ enum ConfigurationFile {
         }
         switch entry.value {
         case .empty: break
+        case .text("0") where zeroMeansDefault.contains(flag.name): break
         case .text(let text):
             // A bare number is a count of nanoseconds there, as it is for etcd.
             let isBare = flag.kind == .duration && GoNumber.integer(text) != nil
@@ -103,7 +110,7 @@ enum ConfigurationFile {
             guard flag.kind == .list else {
                 throw .settings("\(source) is a list", remedy: "write one value")
             }
-            try settings.give(flag, values.joined(separator: ","), source: source)
+            try settings.give(flag, elements: values, source: source)
         case .mapping:
             throw .settings("\(source) has settings below it", remedy: "write one value")
         }

@@ -20,6 +20,13 @@ extension FlagTable {
             "client-cert-auth", .security, .toggle, usual: "false",
             .honoured("Require client certificates, as --trusted-ca-file does.")),
         Flag(
+            "client-cert-allowed-cn", .security, .list,
+            .honoured(
+                """
+                Common names; a client certificate must match one. etcd has it only as allowed-cn \
+                in client-transport-security.
+                """)),
+        Flag(
             "client-cert-allowed-hostname", .security, .list,
             .honoured("Host names or addresses; a client certificate must match one.")),
         Flag(

@@ -147,6 +147,9 @@ extension FlagTable {
             "client-key-file", .security, .text,
             .none("the gateway needs no connection to its own member")),
         Flag(
+            "skip-client-san-verification", .security, .toggle, usual: "false",
+            .none("only peers' addresses are verified; see --peer-skip-client-san-verification")),
+        Flag(
             "metrics", .monitoring, .text, usual: "basic", .none("all metrics are always exported")),
         Flag(
             "enable-pprof", .monitoring, .toggle, usual: "false",

@@ -8,6 +8,8 @@ struct GivenSettings: Sendable {
         var source: String
         /// Whether the source is a variable.
         var isVariable = false
+        /// The elements of a YAML list, which may contain commas.
+        var elements: [String]?
     }
 
     /// By the flag's present name.
@@ -30,6 +32,12 @@ struct GivenSettings: Sendable {
             throw StartupError.settings("\(source) is \"\(text)\"", remedy: remedy)
         }
         values[flag.name] = Value(text: text, source: source, isVariable: isVariable)
+    }
+
+    /// Takes a YAML list.
+    mutating func give(_ flag: Flag, elements: [String], source: String) throws(StartupError) {
+        try give(flag, elements.joined(separator: ","), source: source)
+        values[flag.name]?.elements = elements
     }
 
     /// What a value should look like instead; nil if it is fine.
@@ -73,6 +81,19 @@ struct GivenSettings: Sendable {
 
     /// The value, or the one that it has anyway.
     func text(_ name: String) -> String { given(name)?.text ?? known(name).usual }
+
+    /// The names in an allowlist; empty if there is none. An element of a YAML list is one name.
+    func allowlist(_ name: String) throws(StartupError) -> [String] {
+        guard let value = values[known(name).name] else { return [] }
+        let names = value.elements ?? SettingText.list(value.text)
+        // Dropping the empty names could leave no list, which admits everybody.
+        guard !names.contains(""), !names.isEmpty || value.text.isEmpty else {
+            throw .settings(
+                "\(value.source) has an empty name",
+                remedy: "fill it in, or remove the setting to allow every name")
+        }
+        return names
+    }
 
     func number(_ name: String) -> Int64 {
         guard let number = GoNumber.integer(text(name)) else {

@@ -29,7 +29,8 @@ struct TLSSettings: Sendable {
             TLSFlags(
                 certificate: "cert-file", key: "key-file", authorities: "trusted-ca-file",
                 demand: "client-cert-auth", revocations: "client-crl-file",
-                automatic: "auto-tls", commonNames: nil, hosts: "client-cert-allowed-hostname"),
+                automatic: "auto-tls", commonNames: "client-cert-allowed-cn",
+                hosts: "client-cert-allowed-hostname"),
             endpoints: clientURLs)
         // A client that offers both may be about to call gRPC, which needs HTTP/2.
         clients?.protocols = ["h2", "http/1.1"]
@@ -90,7 +91,7 @@ struct TLSSettings: Sendable {
         var demand: String
         var revocations: String
         var automatic: String
-        var commonNames: String?
+        var commonNames: String
         var hosts: String
     }
 
@@ -156,17 +157,14 @@ struct TLSSettings: Sendable {
         options.revocations = Self.file(settings, flags.revocations)
         // As in etcd, either is enough.
         options.verifiesPeer = options.authorities != nil || settings.truth(flags.demand)
-        let given = [flags.commonNames, flags.hosts].compactMap(\.self)
-            .filter { settings.given($0) != nil }
+        let given = [flags.commonNames, flags.hosts].filter { settings.given($0) != nil }
         if given.count > 1 {
             throw .settings(
                 "\(settings.source(given[0])) and \(settings.source(given[1])) exclude each other",
                 remedy: "give one of them")
         }
-        if let names = flags.commonNames {
-            options.allowedCommonNames = SettingText.list(settings.text(names))
-        }
-        options.allowedHosts = SettingText.list(settings.text(flags.hosts))
+        options.allowedCommonNames = try settings.allowlist(flags.commonNames)
+        options.allowedHosts = try settings.allowlist(flags.hosts)
         options.allowedSetting = given.first.map(settings.source) ?? ""
         let needing = given.first ?? (options.revocations == nil ? nil : flags.revocations)
         if let needing, !options.verifiesPeer {

@@ -52,6 +52,42 @@ struct ConfigurationFileTests {
         #expect(configuration.autoCompaction == .periodic(microseconds: 3_600_000_000))
     }
 
+    @Test("each key of etcd's security groups has etcd's meaning", arguments: ["client", "peer"])
+    func securityGroup(side: String) throws {
+        func options(_ more: String) throws -> (TLSSettings, names: [String]?, hosts: [String]?) {
+            let group = """
+                \(side)-transport-security: {cert-file: c, key-file: k, client-cert-file: cc, \
+                client-key-file: ck, client-cert-auth: true, trusted-ca-file: ca, auto-tls: false, \
+                skip-client-san-verification: true, \(more)}
+                """
+            let tls = try ServerConfiguration(try settings(group)).tls
+            let own = side == "client" ? tls.clients : tls.members
+            #expect(own?.authorities?.path == "ca" && own?.verifiesPeer == true)
+            return (tls, own?.allowedCommonNames, own?.allowedHosts)
+        }
+        let (tls, names, hosts) = try options("allowed-cn: [a, 'B, Inc'], allowed-hostname: []")
+        #expect(names == ["a", "B, Inc"] && hosts == [])
+        #expect(tls.checksMemberAddresses == (side == "client"))
+        let byHost = try options("allowed-hostname: [a]")
+        #expect(byHost.names == [] && byHost.hosts == ["a"])
+        for wrong in ["allowed-cn: ['']", "allowed-cn: [a], allowed-hostname: [a]"] {
+            #expect(throws: StartupError.self) { try options(wrong) }
+        }
+    }
+
+    @Test("0 selects the default where it does in etcd")
+    func zeroValues() throws {
+        let zeros = try ServerConfiguration(
+            try settings(
+                """
+                {auth-token-ttl: 0, bcrypt-cost: 0, self-signed-cert-validity: 0, auto-tls: true, \
+                warning-unary-request-duration: 0, watch-progress-notify-interval: 0}
+                """))
+        #expect(zeros.users.tokenLife == .seconds(300) && zeros.users.bcryptCost == 10)
+        #expect(zeros.slowCall == .milliseconds(300))
+        #expect(zeros.replica.watchProgressMicroseconds == 600_000_000)
+    }
+
     @Test("UTF-16, which Windows calls Unicode")
     func wide() throws {
         let bytes = "\u{feff}name: n1\r\n".utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
