@@ -38,6 +38,24 @@ struct ConsulRegistrationTests {
         await monitor.stop()
     }
 
+    @Test("a saved check that is invalid keeps its service critical until it is replaced")
+    func invalidSavedCheck() throws {
+        var registrations = Registrations()
+        try registrations.restore(("service:web", Array(#"{"Name":"web"}"#.utf8)), node: "n1")
+        let saved = #"{"HTTP":"http://127.0.0.1:80800","Interval":"1s","ID":"c","ServiceID":"web"}"#
+        #expect(throws: ConsulError.self) {
+            try registrations.restore(("check:c", Array(saved.utf8)), node: "n1")
+        }
+        func checks() -> [CheckDefinition] {
+            registrations.merged(with: [], nodeChecks: []).flatMap(\.checks)
+        }
+        #expect(checks().map(\.probe.kind) == [""] && checks().first?.initialStatus == .critical)
+        #expect(registrations.records.last?.payload == Array(saved.utf8))
+        try registrations.register(
+            RegistrationBody.check(Array(saved.replacing("80800", with: "8080").utf8)))
+        #expect(checks().map(\.probe.kind) == ["http"])
+    }
+
     @Test("registering over a file's service keeps the file's checks")
     func overFile() throws {
         var file = try FileObject(FileNode.read(Array("{name: db, check: {ttl: 1h}}".utf8)), "")

@@ -61,6 +61,97 @@ import Testing
         try await server.close()
     }
 
+    @Test("header values and query tokens that a server echoes are redacted, also when cut off")
+    func echoedSecrets() async throws {
+        let (server, port) = try await listen { request in
+            guard request.hasSuffix("\r\n\r\n") else { return nil }
+            let padding = String(repeating: ".", count: request.contains("/cut") ? 2_040 : 0)
+            return "HTTP/1.1 401 No\r\n\r\n\(padding) opensesame \(request)"
+        }
+        for path in ["/?token=sesame%2Dquery", "/cut"] {
+            var request = CheckDefinition.Request(url: "http://127.0.0.1:\(port)\(path)")
+            request.header = [
+                .init(name: "Authorization", value: "Bearer opensesame"),
+                .init(name: "X-Api-Key", value: "sesame-key"),
+                .init(name: "Accept", value: "text/plain"),
+            ]
+            let reason = await run(.http(request, .init())).reason
+            #expect(reason.hasPrefix("401"), "\(reason)")
+            #expect(!reason.contains("sesame") && !reason.contains("open"), "\(reason)")
+            #expect(path == "/cut" || reason.contains("text/plain"), "\(reason)")
+        }
+        try await server.close()
+    }
+
+    @Test(
+        "a redirect is validated before it is followed",
+        arguments: [
+            ("../ok?a b", "200 OK"), ("//127.0.0.1:PORT/ok", "200 OK"),
+            ("http://127.0.0.1:80800/", "the port is"), ("//127.0.0.1:-1/", "the port is"),
+            ("http://127.0.0.1:99999999999999999999/", "the port is"),
+            ("http://[]/", "the host is missing"), ("ftp://127.0.0.1/", "the scheme"),
+            ("/a/again", "more than 5 redirects"),
+        ])
+    func redirects(location: String, expected: String) async throws {
+        let (server, port) = try await listen { request in
+            guard request.hasSuffix("\r\n\r\n") else { return nil }
+            if request.hasPrefix("GET /ok") { return "HTTP/1.1 200 OK\r\n\r\n" }
+            let port = request.firstMatch(of: /127.0.0.1:(\d+)/)?.1 ?? ""
+            return
+                "HTTP/1.1 302 Found\r\nLocation: \(location.replacing("PORT", with: port))\r\n\r\n"
+        }
+        var request = CheckDefinition.Request(url: "http://127.0.0.1:\(port)/a/b")
+        request.method = "POST"
+        let result = await run(.http(request, .init()))
+        #expect(result.reason.contains(expected), "\(result.reason)")
+        request.followsRedirects = false
+        #expect(await run(.http(request, .init())) == CheckResult(.critical, "302 Found"))
+        try await server.close()
+    }
+
+    @Test("a redirect to another origin drops the credentials, and 307 keeps the body")
+    func otherOrigin() throws {
+        var check = CheckDefinition.Request(url: "http://u:p@[::1]:81/a")
+        (check.method, check.body) = ("POST", "é")
+        var request = try ProbeRequest(check)
+        try request.redirect(to: "b", status: 307)
+        #expect(request.head.uri == "/b" && request.head.headers["host"] == ["[::1]:81"])
+        #expect(request.head.headers.contains(name: "authorization"))
+        try request.redirect(to: "https://[::1]", status: 307)
+        #expect(request.head.uri == "/" && request.head.headers["host"] == ["[::1]"])
+        #expect(!request.head.headers.contains(name: "authorization"))
+        #expect(request.head.method == .POST && request.head.headers["content-length"] == ["2"])
+    }
+
+    @Test(
+        "any response gives a result",
+        arguments: [
+            ("HTTP/1.1 103 Early\r\n\r\nHTTP/1.1 204 Fine\r\n\r\n", "204"),
+            ("HTTP/1.1 101 Upgrade\r\nconnection: upgrade\r\nupgrade: x\r\n\r\nrest", "101"),
+            ("HTTP/1.1 429 Slow\r\ntransfer-encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n", ": a"),
+            ("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\nHTTP/1.1 500 No\r\n\r\n", "200"),
+            ("SSH-2.0-OpenSSH\r\n", "invalid"), ("", "closed without a response"),
+        ])
+    func responses(response: String, expected: String) async throws {
+        let (server, port) = try await listen { $0.hasSuffix("\r\n\r\n") ? response : nil }
+        let reason = await run(.http(.init(url: "http://127.0.0.1:\(port)"), .init())).reason
+        #expect(reason.contains(expected), "\(reason)")
+        try await server.close()
+    }
+
+    @Test("a server name or a command that cannot be used is critical")
+    func unusable() async throws {
+        let (server, port) = try await listen { _ in nil }
+        for name in ["", "a\0b", String(repeating: "a", count: 256)] {
+            let result = await run(.tcp(host: "127.0.0.1", port: port, .init(serverName: name)))
+            #expect(result.status == .critical)
+        }
+        for words in [["/bin/true\0"], ["/bin/true", "\0"], [""], []] {
+            #expect(await run(.command(words)).status == .critical)
+        }
+        try await server.close()
+    }
+
     @Test("h2ping needs the acknowledgement", arguments: [true, false])
     func ping(isAcknowledged: Bool) async throws {
         let (server, port) = try await listen { request in

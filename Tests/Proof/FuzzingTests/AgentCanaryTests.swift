@@ -14,6 +14,28 @@ struct AgentCanaryTests {
         #expect(breaks("nesting is bounded") { _ = try DefinitionTarget.outline(deep) })
     }
 
+    @Test func checks() throws {
+        #expect(
+            breaks("the address is valid") { try CheckTarget.check(.udp(host: "a", port: 65_536)) })
+        #expect(
+            breaks("an accepted request can be sent") {
+                try CheckTarget.check(.http(.init(url: "http://a:65536"), .init()))
+            })
+        #expect(
+            breaks("a definition adds no lines or words to a request") {
+                try CheckTarget.check(words: ["GET"], values: ["a\r\n"])
+            })
+        for (source, property) in [
+            ("{}", "a saved record is valid"), (#"{"Name":"b"}"#, "a restart changes nothing"),
+        ] {
+            let service = Registrations.Service(
+                definition: ServiceDefinition(name: "a", id: "n"), source: Array(source.utf8))
+            var registrations = Registrations()
+            try registrations.register(service, checks: [], replacesChecks: true)
+            #expect(breaks(property) { try CheckTarget.checkRestart(registrations) })
+        }
+    }
+
     @Test func templates() {
         #expect(breaks("output is bounded") { try TemplateTarget.check(outputBytes: 10_001) })
     }

@@ -15,7 +15,8 @@ func corpus(_ target: String) throws -> [(name: String, input: [UInt8])] {
 /// Targets in programs, which `kvfuzz` can't reach.
 let programTargets: [any FuzzTarget] = [
     PeerFramingTarget(), TxnTextTarget(), DefinitionTarget.hcl, DefinitionTarget.toml,
-    TemplateTarget(), DNSQuestionTarget(),
+    TemplateTarget(), DNSQuestionTarget(), CheckTarget(source: .request),
+    CheckTarget(source: .file),
 ]
 
 /// How many cases of a target a test run makes; none takes more than about a second.
@@ -25,6 +26,7 @@ private let caseCounts = [
     "snapshot-content": 800, "entries": 80, "calls": 50, "peers": 60, "peer-framing": 1_500,
     "txn-text": 1_000, "etcd-backup": 1_500, "certificates": 3_000, "json": 2_000,
     "value-rules": 3_000, "hcl": 600, "toml": 600, "template": 1_500, "dns-question": 3_000,
+    "registration": 500, "check-definition": 800,
 ]
 
 @Suite("Hostile bytes")

@@ -93,6 +93,9 @@ package enum Command {
     private static func run(
         _ words: [String], _ environment: CommandEnvironment, _ tail: Tail
     ) async -> End? {
+        guard let program = words.first, !words.contains(where: { $0.utf8.contains(0) }) else {
+            return .notStarted("the command is empty or contains a NUL character")
+        }
         var options = PlatformOptions()
         // In a session of its own all that it started can be ended with it.
         options.createSession = true
@@ -104,7 +107,7 @@ package enum Command {
         }
         do {
             let result = try await Subprocess.run(
-                words[0].contains("/") ? .path(FilePath(words[0])) : .name(words[0]),
+                program.contains("/") ? .path(FilePath(program)) : .name(program),
                 arguments: Arguments(Array(words.dropFirst())),
                 environment: .inherit.updating(
                     Dictionary(variables, uniquingKeysWith: { $1 })),

@@ -1,32 +1,101 @@
+import FoundationEssentials
 import JSONCoding
+import Settings
 import TextDecoding
 
-/// The URL of an HTTP check, which can contain `user:password@`.
+/// The URL of an HTTP check or of a redirect, which can contain `user:password@`.
 struct CheckURL {
-    let withoutCredentials: String
-    /// The credentials for basic authentication (RFC 7617); nil if the URL has none.
-    private(set) var basicToken: String?
-    private var secrets: [String] = []
-
-    init(_ url: String) {
-        let start = url.firstRange(of: "://")?.upperBound ?? url.startIndex
-        let authority = url[start...].prefix { !"/?#".contains($0) }
-        guard let at = authority.lastIndex(of: "@") else {
-            withoutCredentials = url
-            return
-        }
-        withoutCredentials = String(url[..<start] + url[at...].dropFirst())
-        let user = authority[..<at].prefix { $0 != ":" }
-        let written = authority[user.endIndex..<at].dropFirst()
-        let password = PercentDecoding.decode(written.utf8)
-        let token = Base64.encode(
-            PercentDecoding.decode(user.utf8) + [UInt8(ascii: ":")] + password)
-        basicToken = token
-        secrets = [token, String(written), String(decoding: password, as: UTF8.self)]
+    /// Why a text is no URL that can be requested. It never quotes the text.
+    struct Invalid: Error, CustomStringConvertible {
+        let description: String
     }
 
-    /// Removes the password from a text, such as an error page that echoes the request.
-    func redact(_ text: String) -> String {
-        secrets.filter { !$0.isEmpty }.reduce(text) { $0.replacing($1, with: "<redacted>") }
+    let isSecure: Bool
+    /// IPv6 addresses have no brackets.
+    let host: String
+    /// From 0 to 65535; NIO traps on any other.
+    let port: Int
+    /// The path and the query, with everything percent-encoded that a request line cannot carry.
+    let target: String
+    /// The credentials for basic authentication (RFC 7617); nil if the URL has none.
+    private(set) var basicToken: String?
+    /// The password in each form in which a server could echo it.
+    private(set) var passwords: [String] = []
+
+    init(_ url: String) throws(Invalid) {
+        let bytes = ArraySlice(url.utf8)
+        let scheme = Self.text(bytes.prefix { $0 != UInt8(ascii: ":") }).lowercased()
+        guard ["http", "https"].contains(scheme),
+            bytes.dropFirst(scheme.utf8.count).starts(with: "://".utf8)
+        else { throw Invalid(description: "the scheme is neither http nor https") }
+        isSecure = scheme == "https"
+        let authority = bytes.dropFirst(scheme.utf8.count + 3).prefix { !"/?#".utf8.contains($0) }
+        let at = authority.lastIndex(of: UInt8(ascii: "@"))
+        let address = try Self.address(at.map { authority[($0 + 1)...] } ?? authority)
+        (host, port) = (address.host, address.port ?? (isSecure ? 443 : 80))
+        let rest = bytes[authority.endIndex...].prefix { $0 != UInt8(ascii: "#") }
+        target = (rest.first == UInt8(ascii: "/") ? "" : "/") + Self.encoded(rest)
+        guard let at else { return }
+        let user = authority[..<at].prefix { $0 != UInt8(ascii: ":") }
+        let written = authority[user.endIndex..<at].dropFirst()
+        let password = PercentDecoding.decode(written)
+        let token = Base64.encode(PercentDecoding.decode(user) + [UInt8(ascii: ":")] + password)
+        basicToken = token
+        passwords = [token, Self.text(written), Self.text(password[...])].filter { !$0.isEmpty }
+    }
+
+    /// The value of the `Host` header.
+    var authority: String {
+        let name = host.contains(":") ? "[\(host.prefix { $0 != "%" })]" : host
+        return port == (isSecure ? 443 : 80) ? name : "\(name):\(port)"
+    }
+
+    func hasSameOrigin(as other: CheckURL) -> Bool {
+        (isSecure, host.lowercased(), port) == (other.isSecure, other.host.lowercased(), other.port)
+    }
+
+    /// The URL that a `Location` header names, which may be relative to this one.
+    func resolving(_ location: String) throws(Invalid) -> CheckURL {
+        if location.prefixMatch(of: /[A-Za-z][A-Za-z0-9+.-]*:/) != nil {
+            return try CheckURL(location)
+        }
+        let scheme = isSecure ? "https:" : "http:"
+        if location.hasPrefix("//") { return try CheckURL(scheme + location) }
+        let origin = "\(scheme)//\(host.contains(":") ? "[\(host)]" : host):\(port)"
+        guard
+            let base = URL(string: origin.replacing("%", with: "%25") + target),
+            let url = URL(string: Self.encoded(ArraySlice(location.utf8)), relativeTo: base)
+        else { throw Invalid(description: "the path is malformed") }
+        return try CheckURL(url.absoluteString)
+    }
+
+    private static func address(_ written: ArraySlice<UInt8>) throws(Invalid) -> ServerAddress {
+        let bytes = PercentDecoding.decode(written)
+        guard bytes.allSatisfy({ $0 > 0x20 && $0 != 0x7f && !"/@?#".utf8.contains($0) }) else {
+            throw Invalid(description: "the host contains a space or another invalid character")
+        }
+        // As in Go, an empty port is the default one, and an empty host is this machine.
+        let address = text(bytes.dropLast(bytes.last == UInt8(ascii: ":") ? 1 : 0))
+        do {
+            return try ServerAddress(address.hasPrefix(":") ? "127.0.0.1" + address : address)
+        } catch {
+            throw Invalid(description: error.reason)
+        }
+    }
+
+    private static func encoded(_ bytes: ArraySlice<UInt8>) -> String {
+        var encoded = ""
+        for byte in bytes {
+            if byte > 0x20, byte < 0x7f, !#""<>\^`{|}"#.utf8.contains(byte) {
+                encoded.unicodeScalars.append(Unicode.Scalar(byte))
+            } else {
+                encoded += (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+            }
+        }
+        return encoded
+    }
+
+    private static func text(_ bytes: ArraySlice<UInt8>) -> String {
+        String(decoding: bytes, as: UTF8.self)
     }
 }

@@ -38,28 +38,36 @@ enum ConnectionProbe {
             return try TLSSource(options, isServer: false).current
         }
         let limit = TimeAmount(timeout)
-        let (channel, secured, prepared) = try await ClientBootstrap(group: eventLoops)
-            .connectTimeout(limit)
-            .connect(host: host, port: port) { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let secured = channel.eventLoop.makePromise(of: Void.self)
-                    if let material {
-                        try addTLSClient(
-                            material, host: security?.serverName ?? host, to: channel, limit: limit
-                        ) { outcome in
-                            switch outcome {
-                            case .success: secured.succeed()
-                            case .failure(let failure): secured.fail(failure)
-                            }
-                        }
-                        channel.closeFuture.whenComplete { _ in
-                            secured.fail(TLSFailure("the connection ended before it was secure"))
-                        }
-                    } else {
-                        secured.succeed()
-                    }
-                    return (channel, secured.futureResult, try prepare(channel))
+        @Sendable func initialize(
+            _ channel: any Channel
+        ) -> EventLoopFuture<(any Channel, EventLoopFuture<Void>, Prepared)> {
+            channel.eventLoop.makeCompletedFuture {
+                let secured = channel.eventLoop.makePromise(of: Void.self)
+                channel.closeFuture.whenComplete { _ in
+                    secured.fail(TLSFailure("the connection ended before it was secure"))
                 }
+                if let material {
+                    try addTLSClient(
+                        material, host: security?.serverName ?? host, to: channel, limit: limit
+                    ) { outcome in
+                        switch outcome {
+                        case .success: secured.succeed()
+                        case .failure(let failure): secured.fail(failure)
+                        }
+                    }
+                } else {
+                    secured.succeed()
+                }
+                return (channel, secured.futureResult, try prepare(channel))
+            }
+        }
+        let bootstrap = ClientBootstrap(group: eventLoops).connectTimeout(limit)
+        // An address needs no resolver, whose threads may all be waiting for a name server.
+        let (channel, secured, prepared) =
+            if let address = try? SocketAddress(ipAddress: host, port: port) {
+                try await bootstrap.connect(to: address, channelInitializer: initialize)
+            } else {
+                try await bootstrap.connect(host: host, port: port, channelInitializer: initialize)
             }
         // Closing TLS waits for the other side, which must not delay the result.
         defer { channel.close(promise: nil) }
@@ -70,6 +78,9 @@ enum ConnectionProbe {
 
 /// Why a check had no answer, in words.
 enum ProbeFailure {
+    /// The check's timeout has passed.
+    struct TimedOut: Error {}
+
     static func noAnswer(_ timeout: Duration) -> String { "no answer within \(timeout)" }
 
     static func text(_ error: any Error, _ timeout: Duration) -> String {
@@ -78,7 +89,7 @@ enum ProbeFailure {
             failure.connectionErrors.first.map { text($0.error, timeout) }
                 ?? "the host name \"\(failure.host)\" can't be resolved"
         case let error as IOError: String(cString: strerror(error.errnoCode))
-        case ChannelError.connectTimeout: noAnswer(timeout)
+        case ChannelError.connectTimeout, is TimedOut: noAnswer(timeout)
         default: "\(error)"
         }
     }

@@ -1,104 +1,147 @@
-import AsyncHTTPClient
 import KVDiscovery
 import NIOCore
 import NIOHTTP1
-import NIOSSL
-import Settings
 
-/// Asks a service over HTTP how it is.
+/// Sends an HTTP/1.1 request and judges the response.
+///
+/// It connects like the other probes, and so verifies certificates by the same rules. It follows
+/// redirects itself, because their targets need the same validation as the check's own URL.
 enum HTTPProbe {
-    /// Bytes of an answer that may help to understand it.
-    private static let maxBodyBytes = 2_048
-    /// How long a failing status waits for the body that explains it.
-    private static let bodyWait = Duration.milliseconds(500)
     private static let maxRedirects = 5
-    private static let timeouts: [HTTPClientError] = [
-        .deadlineExceeded, .connectTimeout, .readTimeout,
-    ]
 
     static func run(
         _ check: CheckDefinition.Request, _ security: CheckDefinition.Security, timeout: Duration,
         on eventLoops: any EventLoopGroup
     ) async -> CheckResult {
-        let deadline = ContinuousClock.now + timeout
-        var configuration = HTTPClient.Configuration()
-        // By default a refused connection is retried until the timeout.
-        configuration.connectionPool.retryConnectionEstablishment = false
-        configuration.timeout.connect = TimeAmount(timeout)
-        configuration.httpVersion = .http1Only
-        configuration.redirectConfiguration =
-            check.followsRedirects ? .follow(max: maxRedirects, allowCycles: false) : .disallow
-        if security.skipsVerification {
-            var tls = TLSConfiguration.makeClientConfiguration()
-            tls.certificateVerification = .none
-            configuration.tlsConfiguration = tls
-        }
-        let url = CheckURL(check.url)
-        var request = HTTPClientRequest(url: url.withoutCredentials)
-        request.method = HTTPMethod(rawValue: check.method)
-        for field in check.header { request.headers.add(name: field.name, value: field.value) }
-        if let token = url.basicToken, !request.headers.contains(name: "authorization") {
-            request.headers.add(name: "authorization", value: "Basic \(token)")
-        }
-        if !check.body.isEmpty { request.body = .bytes(ByteBuffer(string: check.body)) }
-        if let name = security.serverName, !name.isEmpty {
-            present(name, &request, &configuration)
-        }
-        // A connection that was kept would say nothing of the next one.
-        request.headers.replaceOrAdd(name: "connection", value: "close")
-
-        let client = HTTPClient(
-            eventLoopGroupProvider: .shared(eventLoops), configuration: configuration)
-        let result: CheckResult
+        var request: ProbeRequest
         do {
-            let response = try await client.execute(request, timeout: TimeAmount(timeout))
-            let status = response.status
-            let title = "\(status.code) \(status.reasonPhrase)"
-            if (200..<300).contains(status.code) {
-                result = CheckResult(.passing, title)
-            } else {
-                let wait = min(bodyWait, deadline - .now)
-                let text = await withTimeout(wait) { await start(of: response.body) } ?? ""
-                result = CheckResult(
-                    status.code == 429 ? .warning : .critical,
-                    text.isEmpty ? title : "\(title): \(url.redact(text))")
-            }
-        } catch let error as HTTPClientError where Self.timeouts.contains(error) {
-            result = CheckResult(.critical, ProbeFailure.noAnswer(timeout))
+            request = try ProbeRequest(check)
         } catch {
-            result = CheckResult(.critical, url.redact(ProbeFailure.text(error, timeout)))
+            return CheckResult(.critical, "\(error)")
         }
-        // Shutting down waits for the other side, which must not delay the result.
-        Task { try? await client.shutdown() }
-        return result
+        let deadline = NIODeadline.now() + TimeAmount(timeout)
+        do {
+            for _ in 0...maxRedirects {
+                let response = try await send(request, security, until: deadline, on: eventLoops)
+                let status = response.head.status
+                guard check.followsRedirects, [301, 302, 303, 307, 308].contains(status.code),
+                    let location = response.head.headers.first(name: "location")
+                else { return result(of: response, to: request) }
+                try request.redirect(to: location, status: status.code)
+            }
+            return CheckResult(.critical, "more than \(maxRedirects) redirects")
+        } catch let error as CheckURL.Invalid {
+            return CheckResult(.critical, "a redirect has an invalid Location: \(error)")
+        } catch {
+            return CheckResult(.critical, request.redact(ProbeFailure.text(error, timeout)))
+        }
     }
 
-    /// Asks for a certificate of another name than the URL's host: that is looked up under the name.
-    private static func present(
-        _ name: String, _ request: inout HTTPClientRequest,
-        _ configuration: inout HTTPClient.Configuration
-    ) {
-        let start = request.url.firstRange(of: "://")?.upperBound ?? request.url.startIndex
-        let end = request.url[start...].firstIndex { "/?#".contains($0) } ?? request.url.endIndex
-        guard let address = try? ServerAddress(String(request.url[start..<end])) else { return }
-        configuration.dnsOverride = [name: address.host]
-        if !request.headers.contains(name: "host") {
-            request.headers.add(name: "host", value: String(request.url[start..<end]))
-        }
-        request.url.replaceSubrange(
-            start..<end, with: name + (address.port.map { ":\($0)" } ?? ""))
+    private static func result(
+        of response: ResponseReader.Response, to request: ProbeRequest
+    ) -> CheckResult {
+        let status = response.head.status
+        let title = "\(status.code) \(request.redact(status.reasonPhrase))"
+        guard !(200..<300).contains(status.code) else { return CheckResult(.passing, title) }
+        let text = request.redact(String(decoding: response.body, as: UTF8.self))
+        return CheckResult(
+            status.code == 429 ? .warning : .critical, text.isEmpty ? title : "\(title): \(text)")
     }
 
-    private static func start(of body: HTTPClientResponse.Body) async -> String {
-        var text: [UInt8] = []
-        do {
-            for try await buffer in body {
-                text += buffer.readableBytesView.prefix(maxBodyBytes - text.count)
-                if text.count == maxBodyBytes { break }
-            }
-        } catch {
-            // The status says what counts.
+    private static func send(
+        _ request: ProbeRequest, _ security: CheckDefinition.Security, until deadline: NIODeadline,
+        on eventLoops: any EventLoopGroup
+    ) async throws -> ResponseReader.Response {
+        let url = request.url
+        return try await ConnectionProbe.withConnection(
+            url.host, url.port, url.isSecure ? security : nil, Duration(deadline - .now()),
+            on: eventLoops
+        ) { channel in
+            var configuration = HTTPRequestEncoder.Configuration()
+            configuration.automaticallySetFramingHeaders = false
+            let reader = ResponseReader(on: channel.eventLoop, deadline: deadline)
+            try channel.pipeline.syncOperations.addHandlers(
+                HTTPRequestEncoder(configuration: configuration),
+                ByteToMessageHandler(HTTPResponseDecoder()), reader)
+            return (channel, reader.response)
+        } use: { (channel: any Channel, response: EventLoopFuture<ResponseReader.Response>) in
+            let body = ByteBuffer(string: request.body)
+            channel.write(HTTPClientRequestPart.head(request.head), promise: nil)
+            channel.write(HTTPClientRequestPart.body(.byteBuffer(body)), promise: nil)
+            channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
+            return try await response.get()
         }
-        return String(decoding: text, as: UTF8.self)
+    }
+}
+
+/// Reads one response: its head, and the start of the body unless the status is a success.
+private final class ResponseReader: ChannelInboundHandler {
+    typealias InboundIn = HTTPClientResponsePart
+
+    struct Response: Sendable {
+        let head: HTTPResponseHead
+        var body: [UInt8] = []
+    }
+
+    private struct Closed: Error, CustomStringConvertible {
+        let description = "the connection closed without a response"
+    }
+
+    private static let maxBodyBytes = 2_048
+    /// How long a failing status waits for the body that explains it.
+    private static let bodyWait = TimeAmount.milliseconds(500)
+
+    let response: EventLoopFuture<Response>
+    private let deadline: NIODeadline
+    private var promise: EventLoopPromise<Response>?
+    private var received: Response?
+    private var timer: Scheduled<Void>?
+
+    init(on eventLoop: any EventLoop, deadline: NIODeadline) {
+        let promise = eventLoop.makePromise(of: Response.self)
+        (self.promise, response, self.deadline) = (promise, promise.futureResult, deadline)
+    }
+
+    func handlerAdded(context: ChannelHandlerContext) { finish(at: deadline, context) }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard promise != nil else { return }
+        switch unwrapInboundIn(data) {
+        case .head(let head):
+            received = Response(head: head)
+            guard head.status.code >= 300 else { return finish(isComplete: true) }
+            finish(at: min(deadline, .now() + Self.bodyWait), context)
+        case .body(let bytes):
+            let room = Self.maxBodyBytes - (received?.body.count ?? 0)
+            received?.body += bytes.readableBytesView.prefix(room)
+            if bytes.readableBytes > room { finish() }
+        case .end: finish(isComplete: true)
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { finish(or: error) }
+
+    func channelInactive(context: ChannelHandlerContext) { finish() }
+
+    func handlerRemoved(context: ChannelHandlerContext) { finish() }
+
+    private func finish(at time: NIODeadline, _ context: ChannelHandlerContext) {
+        timer?.cancel()
+        timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: time) {
+            self.finish(or: ProbeFailure.TimedOut())
+        }
+    }
+
+    /// - Parameter error: the outcome if not even the head has arrived.
+    private func finish(isComplete: Bool = false, or error: any Error = Closed()) {
+        timer.take()?.cancel()
+        guard let promise = promise.take() else { return }
+        guard var received else { return promise.fail(error) }
+        if !isComplete {
+            // The start of a secret would not be recognized and redacted.
+            let end = received.body.lastIndex { " \t\r\n\"',;<>".utf8.contains($0) }
+            received.body = Array(received.body.prefix(end ?? 0))
+        }
+        promise.succeed(received)
     }
 }

@@ -181,23 +181,23 @@ extension CheckDefinition {
     private static func security(_ object: inout FileObject) throws(FileFault) -> Security {
         Security(
             skipsVerification: try object.truth("tls_skip_verify") ?? false,
-            serverName: try object.text("tls_server_name"))
+            serverName: try object.nonEmptyText("tls_server_name"))
     }
 
     private static func request(
         _ url: String, _ object: inout FileObject
     ) throws(FileFault) -> Request {
-        guard ["http://", "https://"].contains(where: url.lowercased().hasPrefix) else {
-            throw FileFault(
-                line: object.line, cause: "http is \(quoted(url))",
-                remedy: "write it as http://HOST:PORT/PATH")
-        }
         var request = Request(url: url)
         request.method = try object.nonEmptyText("method")?.uppercased() ?? request.method
         request.body = try object.text("body") ?? ""
         request.followsRedirects = try !(object.truth("disable_redirects") ?? false)
         for field in try object.listsByName("header") ?? [] {
             request.header += field.values.map { Request.Field(name: field.name, value: $0) }
+        }
+        do {
+            _ = try ProbeRequest(request)
+        } catch {
+            throw FileFault(line: object.line, cause: error.cause, remedy: error.remedy)
         }
         return request
     }
@@ -206,7 +206,7 @@ extension CheckDefinition {
         _ text: String, _ name: String, _ object: FileObject
     ) throws(FileFault) -> (String, Int) {
         // Go connects to the local machine if the host is empty.
-        guard !text.contains("@"),
+        guard text.utf8.allSatisfy({ $0 != UInt8(ascii: "@") && $0 != 0 }),
             let address = try? ServerAddress(
                 text.hasPrefix(":") && !text.hasPrefix("::") ? "127.0.0.1" + text : text),
             let port = address.port, port > 0

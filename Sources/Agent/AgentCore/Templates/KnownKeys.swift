@@ -110,7 +110,7 @@ extension StoredPair {
     fileprivate init(_ pair: Etcd.KeyValue) {
         self.init(
             key: Array(pair.key), value: Array(pair.value),
-            creationRevision: UInt64(pair.createRevision),
-            modificationRevision: UInt64(pair.modRevision))
+            creationRevision: UInt64(clamping: pair.createRevision),
+            modificationRevision: UInt64(clamping: pair.modRevision))
     }
 }

@@ -26,7 +26,8 @@ actor LocalServices {
             do {
                 try registrations.restore(record, node: settings.machine.node)
             } catch {
-                log.error("\(path): \(record.key) cannot be read; register it again: \(error)")
+                let cause = (error as? ConsulError)?.message ?? "\(error)"
+                log.error("\(path): \(record.key) cannot be read; register it again: \(cause)")
             }
         }
     }

@@ -157,6 +157,17 @@ struct RegistrationBody {
         return try body.check(of: service, defaultID: defaultID)
     }
 
+    /// A permanently critical stand-in for a saved check that is invalid. Without it, the service would
+    /// count as healthy.
+    static func placeholder(forCheck bytes: [UInt8]) -> Registrations.Check? {
+        guard var body = try? RegistrationBody(bytes), let id = try? body.takeText("id"),
+            let service = try? body.takeText("serviceid")
+        else { return nil }
+        let definition = CheckDefinition(
+            id: id, name: id, probe: .unusable("the saved check is invalid; register it again"))
+        return Registrations.Check(service: service, definition: definition, source: bytes)
+    }
+
     private mutating func check(
         of service: String, defaultID: String
     ) throws(ConsulError) -> Registrations.Check {

@@ -129,7 +129,15 @@ struct Registrations: Sendable {
         case .service:
             let (service, _) = try RegistrationBody.service(record.payload, node: node)
             services[service.definition.localID] = service
-        case .check: checks.append(try RegistrationBody.check(record.payload))
+        case .check:
+            do {
+                checks.append(try RegistrationBody.check(record.payload))
+            } catch {
+                if let check = RegistrationBody.placeholder(forCheck: record.payload) {
+                    checks.append(check)
+                }
+                throw error
+            }
         case .maintenance: maintenance[String(record.key.dropFirst(kind.count + 1))] = try reason()
         case .nodeMaintenance: nodeMaintenance = try reason()
         case nil: throw FileFault(cause: "unknown kind of record")

@@ -1,0 +1,107 @@
+import NIOHTTP1
+import TextDecoding
+
+/// The request of an HTTP check, validated so that it can be sent as it is.
+struct ProbeRequest {
+    /// Headers whose values are no credentials, and stay readable in a check's output.
+    private static let publicHeaders: Set<String> = [
+        "accept", "accept-encoding", "accept-language", "cache-control", "connection",
+        "content-type", "host", "user-agent", "x-forwarded-proto",
+    ]
+    /// Headers that are not forwarded to another origin.
+    private static let originHeaders = [
+        "authorization", "cookie", "host", "origin", "proxy-authorization",
+    ]
+    /// Shorter query values are options such as `full=true`.
+    private static let shortestQuerySecretBytes: Int = 8
+
+    private(set) var url: CheckURL
+    private(set) var body: String
+    private var method: HTTPMethod
+    private var headers = HTTPHeaders()
+    private let passwords: [String]
+    private var secrets = ValueRedactor()
+
+    /// - Throws: a fault that does not quote the request, which may hold credentials.
+    init(_ check: CheckDefinition.Request) throws(FileFault) {
+        do {
+            url = try CheckURL(check.url)
+        } catch {
+            throw FileFault(
+                cause: "http is not a valid URL: \(error)",
+                remedy: "write it as http://HOST:PORT/PATH")
+        }
+        guard Self.isToken(check.method) else {
+            throw FileFault(
+                cause: "method is not a valid HTTP method", remedy: "use one word, such as GET")
+        }
+        (method, body, passwords) = (HTTPMethod(rawValue: check.method), check.body, url.passwords)
+        for field in check.header { try add(field) }
+        if let token = url.basicToken, !headers.contains(name: "authorization") {
+            headers.add(name: "authorization", value: "Basic \(token)")
+        }
+        let query = url.target.utf8.drop { $0 != UInt8(ascii: "?") }
+        for parameter in query.split(separator: UInt8(ascii: "&")) {
+            let value = parameter.drop { $0 != UInt8(ascii: "=") }.dropFirst()
+            guard value.count >= Self.shortestQuerySecretBytes else { continue }
+            secrets.add(Array(value))
+            secrets.add(PercentDecoding.decode(value))
+        }
+    }
+
+    private mutating func add(_ field: CheckDefinition.Request.Field) throws(FileFault) {
+        guard Self.isToken(field.name) else {
+            throw FileFault(
+                cause: "header has an invalid name",
+                remedy: "use letters, digits and hyphens, and write the value separately")
+        }
+        guard field.value.utf8.allSatisfy({ $0 == 0x09 || $0 >= 0x20 && $0 != 0x7f }) else {
+            throw FileFault(
+                cause: "the header \(field.name) contains a line break or control character",
+                remedy: "remove it; a token read from a file often ends with a newline")
+        }
+        headers.add(name: field.name, value: field.value)
+        if !Self.publicHeaders.contains(field.name.lowercased()) {
+            secrets.add(Array(field.value.utf8))
+        }
+    }
+
+    /// RFC 9110, section 5.6.2.
+    private static func isToken(_ text: String) -> Bool {
+        !text.isEmpty
+            && text.utf8.allSatisfy {
+                $0 > 0x20 && $0 < 0x7f && !#""(),/:;<=>?@[\]{}"#.utf8.contains($0)
+            }
+    }
+
+    var head: HTTPRequestHead {
+        var headers = headers
+        if !headers.contains(name: "host") { headers.add(name: "host", value: url.authority) }
+        // A reused connection would say nothing about new ones.
+        headers.replaceOrAdd(name: "connection", value: "close")
+        headers.remove(name: "transfer-encoding")
+        headers.remove(name: "content-length")
+        if !body.isEmpty || ![.GET, .HEAD, .DELETE, .CONNECT, .TRACE].contains(method) {
+            headers.add(name: "content-length", value: "\(body.utf8.count)")
+        }
+        return HTTPRequestHead(version: .http1_1, method: method, uri: url.target, headers: headers)
+    }
+
+    /// Becomes the request that a redirect asks for (RFC 9110, section 15.4).
+    mutating func redirect(to location: String, status: UInt) throws(CheckURL.Invalid) {
+        let next = try url.resolving(location)
+        if status == 303 ? method != .HEAD : status < 303 && method == .POST {
+            (method, body) = (.GET, "")
+            headers.remove(name: "content-type")
+        }
+        if !next.hasSameOrigin(as: url) {
+            for name in Self.originHeaders { headers.remove(name: name) }
+        }
+        url = next
+    }
+
+    /// Removes the credentials from a text, such as an error page that echoes the request.
+    func redact(_ text: String) -> String {
+        secrets.redact(passwords.reduce(text) { $0.replacing($1, with: "<redacted>") })
+    }
+}
