@@ -182,10 +182,9 @@ let package = Package(
         library(
             "Sources/Agent/AgentCore",
             [
-                "AsyncHTTPClient", "Crypto", "EtcdMessages", "EtcdWire", "FileAccess", "GoTemplate",
-                "HTTP2",
+                "Crypto", "EtcdMessages", "EtcdWire", "FileAccess", "GoTemplate", "HTTP2",
                 "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
-                "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "NIOSSL", "SecureTransport",
+                "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "SecureTransport",
                 "Settings", "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
                 "TextDecoding", "YAMLParsing",
             ]),
