@@ -169,6 +169,12 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     }
 
     private func open(_ id: UInt64, _ call: ClientCall) {
+        // A token comes from the server, and may hold anything.
+        guard blocks.canEncode(call.request.metadata) else {
+            let status = GRPCStatus(
+                .invalidArgument, "the call has metadata that HTTP/2 cannot carry")
+            return finish(id, .failed(GRPCCallError(reach: .neverSent, status: status)))
+        }
         guard let stream = core.engine.openStream(tag: id) else {
             isDraining = true
             let status = GRPCStatus(.unavailable, "the connection has used up its streams")

@@ -29,15 +29,19 @@ package struct RequestBlocks {
         return builder.block + encoded(metadata)
     }
 
+    /// Whether the names and values are valid in HTTP/2, which `block` requires.
+    func canEncode(_ metadata: [(name: String, value: String)]) -> Bool {
+        metadata.elementsEqual(last.metadata, by: ==)
+            || metadata.allSatisfy {
+                FieldRules.isValid(name: $0.name) && FieldRules.isValid(value: $0.value)
+            }
+    }
+
     private mutating func encoded(_ metadata: [(name: String, value: String)]) -> [UInt8] {
         if metadata.elementsEqual(last.metadata, by: ==) { return last.block }
+        precondition(canEncode(metadata), "metadata that HTTP/2 cannot carry")
         var builder = HeaderBlockBuilder()
-        for field in metadata {
-            precondition(
-                FieldRules.isValid(name: field.name) && FieldRules.isValid(value: field.value),
-                "metadata that HTTP/2 cannot carry")
-            builder.append(field.name, field.value)
-        }
+        for field in metadata { builder.append(field.name, field.value) }
         last = (metadata, builder.block)
         return builder.block
     }

@@ -188,6 +188,21 @@ struct LoopbackTests {
         }
     }
 
+    @Test("metadata that HTTP/2 cannot carry fails only its call")
+    func invalidMetadata() async throws {
+        try await withConnection { connection in
+            for (token, code) in [
+                ("a\nb", GRPCStatusCode.invalidArgument), ("a", .unauthenticated),
+            ] {
+                let error = await failure { () async throws(GRPCCallError) in
+                    _ = try await connection.unary(
+                        GRPCRequest(path: "/token", metadata: [("token", token)]), [])
+                }
+                #expect(error?.status.code == code)
+            }
+        }
+    }
+
     @Test("a deadline that passes ends the call with unknown outcome") func deadline()
         async throws
     {
