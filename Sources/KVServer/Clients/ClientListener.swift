@@ -71,17 +71,23 @@ final class ClientListener {
             of: endpoints, backlog: 1_024, openFiles: openFiles, security: security, loop: loop,
             logger: logger
         ) { channel in
+            let deadline = SetupDeadline(channel, logger: logger)
             try channel.pipeline.syncOperations.addHandler(
                 ProtocolSniffer(
                     http2: { channel in
                         let http = connections.streamServer(router, on: channel, logger: logger)
-                        try GRPCServerHandler(service: service, limits: limits, plainHTTP: http)
-                            // A `SocketListener` makes no other.
-                            .serve(channel as! SocketChannel)
+                        let handler = GRPCServerHandler(
+                            service: service, limits: limits, plainHTTP: http)
+                        // gRPC clients connect ahead of their first call, which may never come.
+                        // From the preface on, `IdleConnections` checks that they are alive.
+                        deadline.isMet = { [weak handler] in handler?.hasReceivedPreface == true }
+                        // A `SocketListener` makes no other.
+                        try handler.serve(channel as! SocketChannel)
                     },
                     http1: { channel in
                         try connections.serveHTTP1(
-                            router, on: channel, drainedBytes: limits.drainedBytes, logger: logger)
+                            router, on: channel, drainedBytes: limits.drainedBytes,
+                            deadline: deadline, logger: logger)
                     }))
         }
     }

@@ -48,7 +48,9 @@ final class IdleConnections {
     private func look(at session: ClientSession) {
         // A call of the JSON gateway can't be asked: over HTTP/1.1 the kernel looks for its client.
         guard let connection = session.connection as? GRPCServerConnection else { return }
-        guard connection.readCount == session.silence.readCount else {
+        // Before the first request, trickling the bytes of a frame is no sign of life.
+        let isStalled = !connection.hasSeenRequest && connection.hasPartialInput
+        guard isStalled || connection.readCount == session.silence.readCount else {
             session.silence = Silence(readCount: connection.readCount)
             return
         }

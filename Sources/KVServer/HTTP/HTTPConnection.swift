@@ -45,6 +45,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     /// When something last came, or left.
     private var movedAt = NIODeadline.now()
     private var unsentBytes = 0
+    /// Whether the headers of a request have arrived.
+    @exclusivity(unchecked) private(set) var hasSeenRequest = false
 
     init(router: HTTPRouter, logger: Logger, connections: HTTPConnections) {
         self.router = router
@@ -111,6 +113,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+        hasSeenRequest = true
         if case .refused(let reason) = router.origins.judge(head) {
             return refuse(head, .forbidden, .permissionDenied, reason, context)
         }

@@ -13,11 +13,13 @@ extension HTTPConnections {
         _ router: HTTPRouter, on channel: any Channel, drainedBytes: Int, logger: Logger
     ) throws {
         let pipeline = channel.pipeline.syncOperations
+        let deadline = SetupDeadline(channel, logger: logger)
         let mayUseTLS =
             (channel as? SocketChannel)?.isSecured == true
             || (try? pipeline.handler(type: TLSServerGate.self)) != nil
         guard mayUseTLS else {
-            return try serveHTTP1(router, on: channel, drainedBytes: drainedBytes, logger: logger)
+            return try serveHTTP1(
+                router, on: channel, drainedBytes: drainedBytes, deadline: deadline, logger: logger)
         }
         let service = HTTPOnlyService()
         let bound = NIOLoopBound(service, eventLoop: channel.eventLoop)
@@ -30,6 +32,7 @@ extension HTTPConnections {
         try pipeline.addHandler(
             ProtocolSniffer(
                 http2: { [self] channel in
+                    deadline.isMet = { service.connection?.hasSeenRequest == true }
                     var limits = HTTP2Limits()
                     limits.drainedBytes = drainedBytes
                     try channel.pipeline.syncOperations.addHandler(
@@ -39,7 +42,9 @@ extension HTTPConnections {
                 },
                 http1: { [self] channel in
                     timer.cancel()
-                    try serveHTTP1(router, on: channel, drainedBytes: drainedBytes, logger: logger)
+                    try serveHTTP1(
+                        router, on: channel, drainedBytes: drainedBytes, deadline: deadline,
+                        logger: logger)
                 }))
     }
 
@@ -58,7 +63,7 @@ extension HTTPConnections {
 
 /// Rejects the gRPC calls of one connection.
 private final class HTTPOnlyService: GRPCService {
-    private weak var connection: GRPCServerConnection?
+    private(set) weak var connection: GRPCServerConnection?
     private var readCount = 0
 
     func wasIdleSinceLastCheck() -> Bool {

@@ -9,7 +9,7 @@ import NIOCore
 final class HTTPConnections {
     /// Bytes of requests that aren't there as a whole, all connections together.
     static let maxIncomingBytes = 64 << 20
-    /// How long a connection may be there without a request.
+    /// How long a connection may be idle between requests.
     static let idleLimit = TimeAmount.minutes(10)
     /// How long nothing of a request's body may come, and how long nothing of an answer may be taken.
     static let stallLimit = TimeAmount.seconds(60)
@@ -32,13 +32,15 @@ final class HTTPConnections {
     ///
     /// - Parameter drainedBytes: with more than this unsent, an answer waits for its client.
     func serveHTTP1(
-        _ router: HTTPRouter, on channel: any Channel, drainedBytes: Int, logger: Logger
+        _ router: HTTPRouter, on channel: any Channel, drainedBytes: Int, deadline: SetupDeadline,
+        logger: Logger
     ) throws {
         try channel.syncOptions?.setOption(
             .writeBufferWaterMark, value: .init(low: drainedBytes, high: drainedBytes))
         try channel.pipeline.syncOperations.addHandler(GatheredWrites())
-        try ProtocolSniffer.addHTTP1Handlers(
-            HTTPConnection(router: router, logger: logger, connections: self), to: channel)
+        let connection = HTTPConnection(router: router, logger: logger, connections: self)
+        deadline.isMet = { [weak connection] in connection?.hasSeenRequest == true }
+        try ProtocolSniffer.addHTTP1Handlers(connection, to: channel)
     }
 
     func add(_ connection: HTTPConnection) {

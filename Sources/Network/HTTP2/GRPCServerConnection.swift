@@ -85,6 +85,14 @@ public final class GRPCServerConnection {
         flush()
     }
 
+    /// Whether the headers of a request have arrived.
+    package var hasSeenRequest: Bool { core.engine.highestPeerStreamID != 0 }
+
+    /// Whether a frame or a header block has arrived only in part.
+    package var hasPartialInput: Bool {
+        core.engine.headerBlock != nil || core.engine.reader.heldByteCount > 0
+    }
+
     /// Streams that are open now.
     public var openStreamCount: Int { core.engine.streams.count }
 

@@ -118,6 +118,9 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         set { connection.certificateName = newValue }
     }
 
+    /// Whether the client's connection preface has arrived, including its SETTINGS frame.
+    package var hasReceivedPreface: Bool { connection.core.engine.hasReceivedSettings }
+
     // MARK: Past the pipeline
 
     /// What `channelRead` does with bytes.

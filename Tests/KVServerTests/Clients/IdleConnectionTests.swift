@@ -70,6 +70,16 @@ struct IdleConnectionTests {
         try channel.close().wait()
     }
 
+    @Test("are closed when the first request only trickles in") func trickling() throws {
+        try send([0, 0, 100, 1, 4, 0, 0, 0, 1])
+        for _ in 0..<IdleConnections.looksBeforeClose {
+            #expect(channel.isActive)
+            try send([0])
+            pass(looks: 1)
+        }
+        #expect(!channel.isActive)
+    }
+
     @Test("are closed when nothing comes") func vanished() throws {
         pass(looks: IdleConnections.looksBeforeClose)
         #expect(try pings().count == 1)

@@ -34,16 +34,15 @@ package struct DNSServer: Sendable {
                 }
             }
         let taken = datagrams.channel.localAddress ?? address
-        let streams = try await ServerBootstrap(group: eventLoops)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+        let streams = try await ServerBootstrap.listener(on: eventLoops)
             .bind(to: taken) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(IdleStateHandler(readTimeout: idleLimit))
-                    try pipeline.addHandler(IdleEnd())
                     try pipeline.addHandler(
                         ByteToMessageHandler(LengthFieldBasedFrameDecoder(lengthFieldLength: .two)))
                     try pipeline.addHandler(LengthFieldPrepender(lengthFieldLength: .two))
+                    try pipeline.addHandler(IdleStateHandler(readTimeout: idleLimit))
+                    try pipeline.addHandler(IdleEnd())
                     return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(
                         wrappingChannelSynchronously: channel)
                 }

@@ -32,8 +32,7 @@ package final class ServicePort: Sendable {
 
     /// Takes the port.
     package func open(on eventLoops: any EventLoopGroup) async throws -> any Channel {
-        try await ServerBootstrap(group: eventLoops)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+        try await ServerBootstrap.listener(on: eventLoops)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             // Nothing is read before somebody is there to take it.

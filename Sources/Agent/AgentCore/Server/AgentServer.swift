@@ -11,7 +11,7 @@ package struct AgentServer: Sendable {
     private static let maxBodyBytes = 64 << 10
     /// Above the limits of the Consul routes, so that those can name theirs in the response.
     private static let maxConsulBodyBytes: Int = 1 << 20
-    /// A client that says nothing for this long is gone.
+    /// How long a connection may go without a complete request or a response.
     private static let idleLimit = TimeAmount.seconds(60)
 
     private let listener: NIOAsyncChannel<Connection, Never>
@@ -22,16 +22,15 @@ package struct AgentServer: Sendable {
         host: String, port: Int, _ agent: Agent, on eventLoops: any EventLoopGroup
     ) async throws -> AgentServer {
         let maxBodyBytes = agent.consul == nil ? maxBodyBytes : maxConsulBodyBytes
-        let listener = try await ServerBootstrap(group: eventLoops)
+        let listener = try await ServerBootstrap.listener(on: eventLoops)
             .serverChannelOption(.backlog, value: 4_096)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .bind(to: ListenAddress.first(host: host, port: port)) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(IdleStateHandler(allTimeout: idleLimit))
                     try pipeline.configureHTTPServerPipeline(withErrorHandling: true)
                     try pipeline.addHandler(
                         NIOHTTPServerRequestAggregator(maxContentLength: maxBodyBytes))
+                    try pipeline.addHandler(IdleStateHandler(allTimeout: idleLimit))
                     try pipeline.addHandler(IdleEnd())
                     return try Connection(wrappingChannelSynchronously: channel)
                 }

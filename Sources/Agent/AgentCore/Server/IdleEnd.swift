@@ -1,14 +1,30 @@
 import NIOCore
-import NIOHTTP1
 
-/// Closes an idle connection, unless its client is waiting for a response.
+/// Closes a connection that is idle, or late with its first request, unless its client is waiting for
+/// a response.
+///
+/// It belongs after the decoder and an `IdleStateHandler`, in that order, so that only complete
+/// requests count as activity.
 final class IdleEnd: ChannelDuplexHandler {
-    typealias InboundIn = NIOHTTPServerRequestFull
-    typealias OutboundIn = HTTPServerResponsePart
+    typealias InboundIn = NIOAny
+    typealias OutboundIn = NIOAny
+
+    /// From the accept to the end of the first request.
+    static let firstRequestLimit: TimeAmount = .seconds(20)
 
     private var isResponseDue: Bool = false
+    private var firstRequestTimer: Scheduled<Void>?
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        firstRequestTimer = context.eventLoop.scheduleTask(in: Self.firstRequestLimit) {
+            [channel = context.channel] in channel.close(promise: nil)
+        }
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { firstRequestTimer.take()?.cancel() }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        firstRequestTimer.take()?.cancel()
         isResponseDue = true
         context.fireChannelRead(data)
     }
