@@ -1,4 +1,5 @@
 import KVDiscovery
+import TextDecoding
 
 extension AgentStatus {
     /// As `GET /metrics` answers it, in Prometheus' text format.
@@ -8,12 +9,7 @@ extension AgentStatus {
             text += "# HELP martlet_agent_\(name) \(help)\n# TYPE martlet_agent_\(name) gauge\n"
             for (labels, value) in values { text += "martlet_agent_\(name)\(labels) \(value)\n" }
         }
-        func label(_ name: String, _ value: String) -> String {
-            let escaped = value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
-                .replacing(
-                    "\n", with: "\\n")
-            return "\(name)=\"\(escaped)\""
-        }
+        let label = PrometheusText.label
         add("store_up", "Whether the store answers.", [("", trouble == nil ? 1 : 0)])
         add(
             "check_passing", "Whether a check of a service on this machine passes.",

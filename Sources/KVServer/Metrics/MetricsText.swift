@@ -1,3 +1,5 @@
+import TextDecoding
+
 /// A metric as Prometheus is told of it.
 struct Metric {
     enum Kind: String {
@@ -25,8 +27,7 @@ struct MetricsText {
         fileprivate let text: String
 
         init(dictionaryLiteral labels: (String, String)...) {
-            text = labels.map { "\($0)=\"\(MetricsText.escaped($1, quotes: true))\"" }
-                .joined(separator: ",")
+            text = labels.map(PrometheusText.label).joined(separator: ",")
         }
     }
 
@@ -82,7 +83,7 @@ struct MetricsText {
     // MARK: - Lines
 
     private mutating func begin(_ metric: Metric) {
-        append("# HELP \(metric.name) \(Self.escaped(metric.help, quotes: false))\n")
+        append("# HELP \(metric.name) \(PrometheusText.help(metric.help))\n")
         append("# TYPE \(metric.name) \(metric.kind.rawValue)\n")
     }
 
@@ -106,9 +107,4 @@ struct MetricsText {
     }
 
     private mutating func append(_ text: String) { bytes.append(contentsOf: text.utf8) }
-
-    private static func escaped(_ text: String, quotes: Bool) -> String {
-        let escaped = text.replacing("\\", with: "\\\\").replacing("\n", with: "\\n")
-        return quotes ? escaped.replacing("\"", with: "\\\"") : escaped
-    }
 }
