@@ -72,6 +72,10 @@ struct ConsulOptions: ParsableArguments {
             throw .usage(
                 "--consul-kv-prefix can be given \(Self.maxPrefixes) times; use shorter prefixes")
         }
+        guard !keyPrefixes.contains("") else {
+            throw .usage(
+                "--consul-kv-prefix is empty, which would expose every key; give a prefix, or none")
+        }
         for prefix in keyPrefixes where prefix.hasPrefix("/") || prefix.hasPrefix("martlet/") {
             throw .usage(
                 "--consul-kv-prefix \(prefix): keys that begin with / or martlet/ are never exposed"
