@@ -218,7 +218,7 @@ package actor Agent {
     package func status() async -> AgentStatus {
         let faults =
             await sources.serviceFiles.faults + sources.templateFiles.faults
-            + sources.portFiles.faults + instances.faults
+            + sources.portFiles.faults + instances.faults + registrar.faults
         return AgentStatus(
             machine: settings.machine, registration: await registrar.condition,
             registered: await registrar.registered, services: await monitor.state,

@@ -17,4 +17,7 @@ struct ConsulAPITests {
 
     @Test("etcd clients, access control and outages", arguments: ["sharing", "access", "outages"])
     func agent(scenario: String) throws { try check("consul_agent.py", scenario) }
+
+    @Test("bad input and rejected records affect nothing else", arguments: ["invalid", "rejected"])
+    func input(scenario: String) throws { try check("agent_input.py", scenario) }
 }

@@ -9,6 +9,35 @@ struct Placement {
         case put(ServiceInstance)
         /// The keys of an instance that is no longer wanted, by its last state.
         case remove(ServiceInstance)
+
+        var instance: ServiceInstance {
+            switch self {
+            case .put(let instance), .remove(let instance): instance
+            }
+        }
+
+        fileprivate var id: StepID {
+            switch self {
+            case .put(let instance): StepID(place: Place(instance), isPut: true)
+            case .remove(let instance): StepID(place: Place(instance), isPut: false)
+            }
+        }
+    }
+
+    /// Identifies a step whatever the instance's state.
+    fileprivate struct StepID: Hashable {
+        let place: Place
+        let isPut: Bool
+    }
+
+    /// The last failure of a step that is still needed.
+    private struct Failure {
+        let step: Step
+        /// The store's reason; nil if the failure may have nothing to do with this record.
+        let rejection: String?
+        /// Failed steps are retried in the order in which they failed.
+        let number: Int
+        var mayRetry: Bool
     }
 
     /// Nil until it is known: what stands there from before a restart stays until then.
@@ -19,6 +48,8 @@ struct Placement {
     private var unclaimed: Set<Place> = []
     /// Whether nothing else may be wanted.
     private var areAll = false
+    private var failures: [StepID: Failure] = [:]
+    private var failureCount: Int = 0
 
     /// The instances that are in the store.
     var registered: [ServiceInstance] { placed.values.sorted { Place($0) < Place($1) } }
@@ -28,6 +59,9 @@ struct Placement {
         wanted = Dictionary(instances.map { (Place($0), $0) }, uniquingKeysWith: { $1 })
         self.areAll = areAll
         claim()
+        guard !failures.isEmpty else { return }
+        let needed = Set(pending.map(\.id))
+        failures = failures.filter { needed.contains($0.key) }
     }
 
     private mutating func claim() {
@@ -38,25 +72,73 @@ struct Placement {
         wanted?[place] == nil && (areAll || !unclaimed.contains(place))
     }
 
-    /// The next step on the way there; nil if everything is in place.
-    var next: Step? {
-        guard let wanted else { return nil }
-        if let place = placed.keys.filter(isSurplus).min(), let instance = placed[place] {
-            return .remove(instance)
+    /// All steps that are needed, in no particular order.
+    private var pending: [Step] {
+        guard let wanted else { return [] }
+        var steps = placed.filter { isSurplus($0.key) }.values.map(Step.remove)
+        for (place, instance) in wanted where placed[place] != instance {
+            steps.append(.put(instance))
+            // A failed instance must leave service even if its new record cannot be stored.
+            if !instance.status.isInService, let old = placed[place], old.status.isInService,
+                failures[StepID(place: place, isPut: true)]?.rejection != nil
+            {
+                steps.append(.remove(old))
+            }
         }
-        guard let place = wanted.keys.filter({ placed[$0] != wanted[$0] }).min() else { return nil }
-        return wanted[place].map(Step.put)
+        return steps
     }
 
-    /// Whether it is known what should be there, and all of it is.
-    var isSettled: Bool { wanted != nil && next == nil }
+    /// The failure of exactly this step. A record that has changed gets a new chance at once.
+    private func failure(of step: Step) -> Failure? {
+        failures[step.id].flatMap { $0.step == step ? $0 : nil }
+    }
+
+    /// The next step; nil if all are done or wait for `retryRejected`. Steps that have failed come
+    /// last, so that they cannot hold up the others.
+    var next: Step? {
+        func rank(_ step: Step) -> (Int, Int, Place) {
+            (failure(of: step)?.number ?? 0, step.id.isPut ? 1 : 0, step.id.place)
+        }
+        return pending.filter { failure(of: $0)?.mayRetry ?? true }.map { ($0, rank($0)) }
+            .min { $0.1 < $1.1 }?.0
+    }
+
+    /// Whether it is known what should be there, and all of it is, except for rejected records.
+    var isSettled: Bool {
+        wanted != nil && pending.allSatisfy { failure(of: $0)?.rejection != nil }
+    }
+
+    /// The instances whose changes the store rejects, and why.
+    var rejections: [(instance: ServiceInstance, cause: String)] {
+        failures.values.sorted { ($0.step.id.place, $0.number) < ($1.step.id.place, $1.number) }
+            .compactMap { failure in failure.rejection.map { (failure.step.instance, $0) } }
+    }
 
     /// A step was taken.
     mutating func took(_ step: Step) {
+        failures[step.id] = nil
         switch step {
         case .put(let instance): placed[Place(instance)] = instance
         case .remove(let instance): placed[Place(instance)] = nil
         }
+    }
+
+    /// Records a failed step, and returns whether its reason is new.
+    ///
+    /// - Parameter rejection: the reason, if the store rejects this very record.
+    @discardableResult
+    mutating func failed(_ step: Step, rejection: String?) -> Bool {
+        // It may have been withdrawn while it was in flight.
+        guard pending.contains(where: { $0.id == step.id }) else { return false }
+        failureCount += 1
+        let failure = Failure(
+            step: step, rejection: rejection, number: failureCount, mayRetry: rejection == nil)
+        return failures.updateValue(failure, forKey: step.id)?.rejection != rejection
+    }
+
+    /// Offers the rejected steps once more: rules, permissions and the quota can change.
+    mutating func retryRejected() {
+        for id in failures.keys { failures[id]?.mayRetry = true }
     }
 
     /// What was found in the store under this agent's lease, from before.

@@ -1,4 +1,5 @@
 import EtcdMessages
+import EtcdWire
 import KVClient
 import KVDiscovery
 import Logging
@@ -19,6 +20,8 @@ package actor Registrar {
     private static let retryPause = Duration.seconds(1)
     /// Two agents that claim the same key would otherwise take it from each other all the time.
     private static let repairPause = Duration.seconds(5)
+    /// How often a record that the store rejects is offered again.
+    private static let rejectionPause = Duration.seconds(5)
 
     private let client: KVClient
     private let keys: InstanceKeys
@@ -61,6 +64,17 @@ package actor Registrar {
 
     /// The instances that are in the store, as they were published.
     package var registered: [ServiceInstance] { placement.registered.map(\.withoutOverride) }
+
+    /// The records that the store rejects.
+    var faults: [FileFault] { placement.rejections.map { fault($0.instance, $0.cause) } }
+
+    private func fault(_ instance: ServiceInstance, _ cause: String) -> FileFault {
+        FileFault(
+            file: keys.key(
+                service: instance.service, id: storedID(instance),
+                isInService: instance.status.isInService),
+            cause: "the store rejects this registration: \(cause)")
+    }
 
     /// Says which instances others should find from now on.
     ///
@@ -162,6 +176,15 @@ package actor Registrar {
             group.addTask { await self.keep(session) }
             group.addTask { await self.followOverrides() }
             group.addTask { await self.placeAll(recalled) }
+            group.addTask { await self.retryRejected() }
+        }
+    }
+
+    private func retryRejected() async {
+        while (try? await Task.sleep(for: Self.rejectionPause)) != nil {
+            guard !placement.rejections.isEmpty else { continue }
+            placement.retryRejected()
+            wishes.wake()
         }
     }
 
@@ -260,9 +283,7 @@ package actor Registrar {
                         await recalled(try await recall())
                         continue
                     }
-                    guard let step = placement.next else { continue }
-                    stepCount += 1
-                    if try await take(step) { placement.took(step) }
+                    if let step = placement.next { try await attempt(step) }
                 } catch {
                     // The session notices that by itself, and begins anew.
                     if case .refused(.notFound) = error.kind { break }
@@ -271,6 +292,25 @@ package actor Registrar {
                 }
             }
         }
+    }
+
+    /// Throws unless the step succeeds or the store rejects this one record.
+    private func attempt(_ step: Placement.Step) async throws(KVClientError) {
+        stepCount += 1
+        do {
+            if try await take(step) { placement.took(step) }
+            succeed()
+        } catch {
+            guard error.isRejectionOfRecord else {
+                placement.failed(step, rejection: nil)
+                throw error
+            }
+            if placement.failed(step, rejection: error.cause) {
+                log.error("\(fault(step.instance, "\(error)"))")
+            }
+        }
+        // Retries of rejected records must not keep registration requests waiting.
+        if placement.isSettled { endRound() }
     }
 
     private func storedID(_ instance: ServiceInstance) -> String {
@@ -338,5 +378,19 @@ package actor Registrar {
         log.warning(
             "another machine has an instance of this name; ours gets another id",
             metadata: ["key": "\(stranger.keyText)", "id": "\(id)"])
+    }
+}
+
+extension KVClientError {
+    /// Whether the store refused what was written, so that other writes may still succeed: because
+    /// of a validation rule, a missing permission, the request's size or the quota.
+    fileprivate var isRejectionOfRecord: Bool {
+        let general: [EtcdError] = [
+            .userNameEmpty, .authenticationFailed, .authRevisionOld, .tooManyRequests,
+        ]
+        let kinds: [Kind] = [
+            .refused(.invalidArgument), .refused(.permissionDenied), .refused(.resourceExhausted),
+        ]
+        return kinds.contains(kind) && !general.contains { $0.message == cause }
     }
 }
