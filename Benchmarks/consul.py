@@ -93,9 +93,12 @@ def start_consul(stack: contextlib.ExitStack) -> System:
     await_text(port, "/v1/health/state/any", b"serfHealth")
     for service, node, address in instances():
         check = {"CheckID": f"service:{service}", "Name": "ttl", "Status": "passing", "ServiceID": service}
+        # kvagent reports a serfHealth check for every node. Consul would remove a node that has a check with that
+        # ID and is not in its gossip pool, so an equivalent check has another one.
+        node_check = {"CheckID": "nodeHealth", "Name": "Serf Health Status", "Status": "passing"}
         call(port, "PUT", "/v1/catalog/register", {
             "Node": node, "Address": address, "Service": {"Service": service, "Port": 80, "Tags": ["v1"]},
-            "Checks": [check, {"CheckID": "serfHealth", "Name": "Serf Health Status", "Status": "passing"}]})
+            "Checks": [check, node_check]})
     return System("Consul", port, process)
 
 
@@ -145,7 +148,15 @@ def measure_rate(system: System, directory: str) -> float:
     return float(rate[1])
 
 
+def check_catalog(system: System) -> None:
+    """Fails unless the system serves every instance, including the one that `main` registers."""
+    count = sum(len(json.loads(call(system.port, "GET", f"/v1/health/service/s{n}")[0])) for n in range(SERVICES))
+    expected = SERVICES * INSTANCES + 1
+    assert count == expected, f"{system.name} has {count} instances instead of {expected}"
+
+
 def measure_round(system: System, directory: str) -> None:
+    check_catalog(system)
     with contextlib.ExitStack() as stack:
         waiters = [stack.enter_context(socket.create_connection((HOST, system.port))) for _ in range(WAITERS)]
         for change in range(CHANGES):
@@ -153,6 +164,7 @@ def measure_round(system: System, directory: str) -> None:
             system.latencies.append(measure_change(system, waiters, note, "fail" if change % 2 else "pass"))
         park(system, waiters)
         system.rates.append(measure_rate(system, directory))
+    check_catalog(system)
 
 
 def main(programs: str) -> None:
