@@ -86,6 +86,9 @@ public struct ReplicaSettings: Sendable {
         if supportedVersion < ClusterRules.versionWithPurgeAndDocumentRules {
             abilities.subtract([.purgesAndValidatesDocuments, .knowsPlacement])
         }
+        if supportedVersion < ClusterRules.versionWithTokenRevocation {
+            abilities.remove(.revokesTokens)
+        }
         return PeerProfile(abilities: abilities, quotaBytes: store.quotaBytes)
     }
 

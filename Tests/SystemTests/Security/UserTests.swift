@@ -116,6 +116,24 @@ struct UserTests {
 
     private static let ownKey = #"{"key":"L2FsaWNlL2E="}"#
 
+    @Test("a token does not outlive auth disable", .needs(.curl))
+    func disabling() async throws {
+        let cluster = try await ProcessCluster.withUsers()
+        let token = try logIn(cluster)
+        func read(_ token: String, on member: Int) throws -> String {
+            try post("kv/range", Self.ownKey, token: token, to: cluster.clientPorts[member])
+        }
+        // The first member has the token in its cache, and the others have never seen it.
+        #expect(try read(token, on: 0).hasSuffix(" 200"))
+        #expect(try Etcdctl(cluster: cluster, user: "root:secret").run("auth", "disable").code == 0)
+        #expect(try Etcdctl(cluster: cluster).run("auth", "enable").code == 0)
+        let fresh = try logIn(cluster)
+        for member in 0..<3 {
+            #expect(try read(token, on: member).contains("invalid auth token"))
+            #expect(try read(fresh, on: member).hasSuffix(" 200"))
+        }
+    }
+
     @Test("who has rights to a folder has all of kvctl there")
     func folder() async throws {
         let cluster = try await ProcessCluster.withUsers(size: 1)

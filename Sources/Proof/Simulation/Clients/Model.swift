@@ -540,7 +540,8 @@ struct Model {
         case .auth:
             guard let entry = AuthEntry.decode(envelope.body) else { throw EnvelopeError.truncated }
             guard rulesVersion >= ClusterRules.versionWithUsers else { return .failed(.notCapable) }
-            return users.apply(entry.change).map(Outcome.failed) ?? .users
+            return users.apply(entry.change, clusterVersion: rulesVersion).map(Outcome.failed)
+                ?? .users
         case .provisional:
             return applyProvisional(try Martletpb_ProvisionalRequest(serializedBytes: body))
         case .will: return applyWill(try Martletpb_WillRequest(serializedBytes: body))

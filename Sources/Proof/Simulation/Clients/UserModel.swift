@@ -27,7 +27,7 @@ struct UserModel {
     // MARK: - Changes
 
     /// Makes a change, or says why it isn't one.
-    mutating func apply(_ change: AuthChange) -> EtcdError? {
+    mutating func apply(_ change: AuthChange, clusterVersion: UInt32) -> EtcdError? {
         let root = AuthState.root
         switch change {
         case .enable:
@@ -39,6 +39,9 @@ struct UserModel {
         case .disable:
             guard isEnabled else { return nil }
             isEnabled = false
+            if clusterVersion >= ClusterRules.versionWithTokenRevocation {
+                for name in users.keys { users[name]!.loginsCountFrom = revision + 1 }
+            }
         case .addUser(let name, _):
             guard users[name] == nil else { return .userExists }
             users[name] = User(loginsCountFrom: revision + 1)

@@ -199,7 +199,14 @@ extension Store {
             guard rules.version >= ClusterRules.versionWithUsers else { throw .notCapable }
             try rights?.checkRoot()
             var auth = auth
-            if try auth.apply(entry) { authBox = Boxed(auth) }
+            if try auth.apply(entry) {
+                if entry.change == .disable,
+                    rules.version >= ClusterRules.versionWithTokenRevocation
+                {
+                    auth.revokeTokens()
+                }
+                authBox = Boxed(auth)
+            }
             combine(kind, body)
             return .auth
         }

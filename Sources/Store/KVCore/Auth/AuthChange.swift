@@ -135,6 +135,14 @@ extension AuthState {
         return isChanged
     }
 
+    /// Invalidates every token issued before the current revision, as a password change does.
+    mutating func revokeTokens() {
+        for var user in users.items {
+            user.passwordRevision = revision
+            users.set(user)
+        }
+    }
+
     private mutating func make(_ change: AuthChange) throws(EtcdError) -> Bool {
         switch change {
         case .enable:

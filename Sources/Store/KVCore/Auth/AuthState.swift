@@ -35,7 +35,7 @@ public struct AuthState: Sendable {
         /// The password's hash as bcrypt writes it; nil for a user who has none, and proves who they are
         /// with a certificate.
         public internal(set) var passwordHash: [UInt8]?
-        /// The revision of the change that brought the password. A token from before it is void.
+        /// The revision of the last password change or `auth disable`. Older tokens are invalid.
         public internal(set) var passwordRevision: UInt64
         /// The roles' names, ascending.
         public internal(set) var roles: [[UInt8]] = []

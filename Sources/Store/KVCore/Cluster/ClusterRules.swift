@@ -18,8 +18,10 @@ public struct ClusterRules: Equatable, Sendable {
     /// The first version with history purges, validation rules for one key, and the rule types and
     /// JSON Schema drafts that release `71f2882` cannot read.
     public static let versionWithPurgeAndDocumentRules: UInt32 = 6
+    /// The first version in which disabling authentication invalidates all tokens.
+    public static let versionWithTokenRevocation: UInt32 = 7
     /// The newest one that this program follows.
-    public static let newestVersion = versionWithPurgeAndDocumentRules
+    public static let newestVersion = versionWithTokenRevocation
 
     /// Which kinds of entries and which rules are in force. It only rises.
     public var version: UInt32

@@ -124,14 +124,17 @@ public struct PeerAbilities: OptionSet, Equatable, Sendable {
     public static let purgesAndValidatesDocuments = PeerAbilities(rawValue: 64)
     /// It understands zones and leader priorities.
     public static let knowsPlacement: PeerAbilities = PeerAbilities(rawValue: 128)
+    /// It supports cluster version 7.
+    public static let revokesTokens: PeerAbilities = PeerAbilities(rawValue: 256)
     /// All that this version is able to.
     public static let all: PeerAbilities = [
         .changesMembers, .followsRules, .echoes, .knowsUsers, .remembers,
-        .checksIndirectPermissions, .purgesAndValidatesDocuments, .knowsPlacement,
+        .checksIndirectPermissions, .purgesAndValidatesDocuments, .knowsPlacement, .revokesTokens,
     ]
 
     /// The newest version of the cluster's rules that it follows.
     public var rulesVersion: UInt32 {
+        if contains(.revokesTokens) { return ClusterRules.versionWithTokenRevocation }
         if contains(.purgesAndValidatesDocuments) {
             return ClusterRules.versionWithPurgeAndDocumentRules
         }

@@ -1,0 +1,24 @@
+import EtcdWire
+import Testing
+
+@testable import KVCore
+
+@Suite("Tokens and auth disable")
+struct TokenRevocationTests {
+    @Test("from cluster version 7 on, older tokens are invalid", arguments: [6, 7] as [UInt32])
+    func disabling(version: UInt32) {
+        let member = Member()
+        member.apply(.clusterVersion, ClusterRules(version: version, quotaBytes: 1 << 30).encode())
+        member.enableUsers()
+        let before = member.store.auth.revision
+        #expect(member.change(.disable) == nil)
+        #expect(member.change(.enable) == nil)
+        func put(provenAt: UInt64) -> EtcdError? {
+            member.apply(.put, encoded(putRequest("a", "1").encode), by: "root", provenAt: provenAt)
+                .error
+        }
+        #expect(put(provenAt: before) == (version == 7 ? .invalidAuthToken : nil))
+        #expect(put(provenAt: member.store.auth.revision) == nil)
+        #expect(put(provenAt: .max) == nil, "a certificate is no token")
+    }
+}
