@@ -90,7 +90,7 @@ public struct EtcdBackupTarget: FuzzTarget {
         do throws(RestorationError) {
             _ = try store.finishEtcdBackup(summary, includingUsers: true)
             state = try store.restored(
-                from: summary.revision, at: 1_800_000_000,
+                from: summary.revision, bumpingRevisionBy: 1_000_000_000,
                 membership: MembershipRecord(
                     members: [.init(id: 1, peerURLs: [], role: .voter)], removedIDs: []),
                 tokenSecret: Array(repeating: 1, count: AuthState.tokenSecretBytes))

@@ -171,7 +171,8 @@ final class RestoreWorld {
         ).save(to: &machine.disk)
         try RecoveredReplica.initialize(
             &machine.disk, identity: identity,
-            state: try Store().restored(at: 0, membership: membership), settings: settings.log)
+            state: try Store().restored(bumpingRevisionBy: 1_000_000_000, membership: membership),
+            settings: settings.log)
         check.sources[machine.position] = [source]
         tell(machine, "is restored from source \(source)")
     }

@@ -66,8 +66,9 @@ extension World {
 
     private func world(restoredFrom survivor: inout Survivor) throws(Violation) -> World? {
         var model = try expectation(of: survivor)
-        let time: Int64 = 1_800_000_000
-        let revision = Store.revision(restoredFrom: model.revision, at: time)
+        // Far beyond 32 bits, as in stores that earlier releases restored.
+        let bump: Int64 = 64_311_400_000_000
+        let revision = model.revision + bump
         // Where revisions begin near the largest that there may be (`Genesis`), no room is left.
         guard revision <= 1 << 62 else { return nil }
         var next = Scenario(successorOf: scenario, seed: faults.random.next())
@@ -81,7 +82,7 @@ extension World {
                 )
             }
             state = try store.restored(
-                at: time, membership: next.founders(isRestored: true),
+                bumpingRevisionBy: UInt64(bump), membership: next.founders(isRestored: true),
                 tokenSecret: [UInt8](repeating: 1, count: AuthState.tokenSecretBytes))
         } catch let violation as Violation {
             throw violation
