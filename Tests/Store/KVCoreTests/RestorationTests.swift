@@ -6,7 +6,7 @@ import Testing
 
 @Suite("A restored store")
 struct RestorationTests {
-    private static let now: Int64 = 1_800_000_000
+    private static let bumps: [UInt64] = [0, 1, 1_000_000_000]
     private static let members = MembershipRecord(
         members: [
             .init(id: 4, peerURLs: ["http://a:1"], role: .voter),
@@ -48,37 +48,39 @@ struct RestorationTests {
     }
 
     @Test(
-        "has the keys and leases, and no revision of its past", arguments: 0..<60 as Range<UInt64>)
-    func restored(seed: UInt64) throws {
+        "has the keys and leases, and no revision of its past", arguments: 0..<60 as Range<UInt64>,
+        bumps)
+    func restored(seed: UInt64, bump: UInt64) throws {
         let member = furnished(seed: seed)
         let keys = try member.range(everything)
         let leases = member.store.allLeases().map { LeaseInfo(id: $0.id, grantedSeconds: 100) }
         let past = member.store.revision
         let copy = Member(try decodeSnapshot(member.snapshot()))
-        let state = try copy.takeStore().restored(at: Self.now, membership: Self.members)
+        let state = try copy.takeStore().restored(bumpingRevisionBy: bump, membership: Self.members)
         let restored = try begin(with: state)
         #expect(try restored.range(everything) == keys)
         #expect(restored.store.allLeases() == leases)
         #expect(restored.store.members.map(\.id) == [4, 5])
         #expect(restored.store.removedMemberIDs.isEmpty)
         let revision = restored.store.revision
-        #expect(revision == past + 1_000_000_000 + 1_000_000 * (Self.now - 1_735_689_600))
-        #expect(throws: EtcdError.compacted) {
-            try restored.range(rangeRequest("k1", revision: revision - 1))
+        #expect(revision == past + Int64(bump))
+        // Revision 0 means the newest.
+        if revision > 1 {
+            #expect(throws: EtcdError.compacted) {
+                try restored.range(rangeRequest("k1", revision: revision - 1))
+            }
         }
         #expect(try restored.range(rangeRequest("\0", end: "\0", revision: revision)) == keys)
-        // It goes on, and can be restored once more, a second later at the earliest.
+        // It goes on.
         restored.put("k1", "new")
         restored.compact(revision + 1)
         restored.trim()
         #expect(restored.store.revision == revision + 1)
         #expect(restored.store.keyCount == Set(keys.map(\.key)).union(["k1"]).count)
-        #expect(
-            Store.revision(restoredFrom: past, at: Self.now + 1) > revision + 999_998)
     }
 
-    @Test("comes to the same from changes one by one", arguments: 0..<60 as Range<UInt64>)
-    func imported(seed: UInt64) throws {
+    @Test("comes to the same from changes one by one", arguments: 0..<60 as Range<UInt64>, bumps)
+    func imported(seed: UInt64, bump: UInt64) throws {
         let member = furnished(seed: seed)
         var store = StoreImport()
         for lease in member.store.allLeases() { try store.add(lease) }
@@ -96,12 +98,29 @@ struct RestorationTests {
         }
         #expect(store.releaseStrays() == 0)
         let state = try store.restored(
-            from: member.store.revision, at: Self.now, membership: Self.members)
+            from: member.store.revision, bumpingRevisionBy: bump, membership: Self.members)
         let restored = try begin(with: state)
         #expect(try restored.range(everything) == member.range(everything))
         #expect(
             restored.store.revision
-                == Store.revision(restoredFrom: member.store.revision, at: Self.now))
+                == member.store.revision + Int64(bump))
+    }
+
+    @Test("keeps the keys of one transaction without a bump, and rejects a bump that overflows")
+    func bumpLimits() throws {
+        var store = StoreImport()
+        for key in ["a", "b", "c"] {
+            let numbers = KeyValueNumbers(createRevision: 7, modRevision: 7, version: 1, lease: 0)
+            try store.put(KeyValue(key: Array(key.utf8)[...], value: [], numbers: numbers))
+        }
+        let state = try store.restored(from: 7, bumpingRevisionBy: 0, membership: Self.members)
+        let restored = try begin(with: state)
+        #expect(restored.store.revision == 7 && restored.store.keyCount == 3)
+        for bump in [1 << 62, UInt64.max] {
+            #expect(throws: RestorationError.self) {
+                try Store().restored(bumpingRevisionBy: bump, membership: Self.members)
+            }
+        }
     }
 
     @Test("lets keys stay whose lease doesn't exist, without it")
@@ -109,7 +128,7 @@ struct RestorationTests {
         var store = StoreImport()
         try store.put(pair(create: 2, mod: 2, version: 1, lease: 3))
         #expect(store.releaseStrays() == 1)
-        let state = try store.restored(from: 2, at: Self.now, membership: Self.members)
+        let state = try store.restored(from: 2, bumpingRevisionBy: 1, membership: Self.members)
         #expect(try begin(with: state).get("key")?.lease == 0)
     }
 

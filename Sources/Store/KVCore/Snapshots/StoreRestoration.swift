@@ -3,9 +3,9 @@ import EtcdWire
 
 // A restore makes a new cluster of what an old one held: of its store, or of another's keys and leases.
 //
-// The new cluster has the present keys, with their revisions and versions, and the leases. It begins at a
-// revision that no cluster with this past has used, and all before it counts as compacted. So whoever
-// watches or caches notices, and reads anew.
+// The new cluster has the present keys, with their revisions and versions, and the leases. Its revision is
+// bumped past those that clients have seen, and all earlier ones count as compacted. So whoever watches or
+// caches notices, and reads anew.
 
 /// What a new cluster begins with, ready to be written as its first snapshot.
 public struct RestoredState: Sendable {
@@ -33,31 +33,25 @@ extension Store {
     /// Leaves users and roles behind: everybody may do everything then.
     public mutating func forgetUsers() { authBox = Boxed(AuthState()) }
 
-    /// 2025-01-01T00:00Z.
-    private static let revisionEpochSeconds: Int64 = 1_735_689_600
-
-    /// Where the revisions of a restored store go on. Each second has a million of its own, so that a
-    /// backup that is restored twice uses none again.
-    public static func revision(restoredFrom revision: Int64, at secondsSince1970: Int64) -> Int64 {
-        revision + 1_000_000_000
-            + 1_000_000 * max(0, secondsSince1970 - revisionEpochSeconds)
-    }
-
     /// The present state as the beginning of a new cluster.
     ///
     /// - Parameters:
-    ///   - secondsSince1970: now.
+    ///   - bump: what is added to the revision; may be 0.
     ///   - tokenSecret: random; a store with users needs one. Who logged in at the old cluster must log in
     ///     again.
     public consuming func restored(
-        at secondsSince1970: Int64, membership record: MembershipRecord, tokenSecret: [UInt8] = []
+        bumpingRevisionBy bump: UInt64, membership record: MembershipRecord,
+        tokenSecret: [UInt8] = []
     ) throws(RestorationError) -> RestoredState {
-        let next = Store.revision(restoredFrom: revision, at: secondsSince1970)
-        guard next <= SnapshotFormat.maximumNumber else {
-            throw RestorationError(reason: "its revision is \(revision), which leaves no room")
+        guard bump <= SnapshotFormat.maximumNumber - revision else {
+            throw RestorationError(
+                reason: """
+                    its revision is \(revision), which leaves no room for a bump of \(bump); give a \
+                    smaller --bump-revision
+                    """)
         }
-        revision = next
-        compactedRevision = next
+        revision += Int64(bump)
+        compactedRevision = revision
         (appliedIndex, appliedTerm) = (RestoredState.index, RestoredState.term)
         // Rules and alarms were the old members'; the new ones agree on theirs.
         var auth = auth
@@ -79,12 +73,12 @@ extension Store {
             lease.remainingSeconds = 0
             leases[lease.id] = lease
         }
-        markRestored()
+        if bump > 0 { markRestored() }
         return RestoredState(view: takeView(), membership: record)
     }
 
     /// Each revision has a change, and this one is the deletion of a key that doesn't exist.
-    private mutating func markRestored() {
+    fileprivate mutating func markRestored() {
         var key: [UInt8] = [0]
         while current(key[...]) != nil { key.append(0) }
         let mark = key.withUnsafeBytes { key in
@@ -169,7 +163,7 @@ public struct StoreImport: ~Copyable {
             if version.lease != 0, store.leases[version.lease] == nil { strays.append(version) }
             return true
         }
-        for stray in strays { store.tree.upsert(stray.withoutLease()) }
+        for stray in strays { store.tree.upsert(stray.copy(lease: 0, subRevision: 0)) }
         return strays.count
     }
 
@@ -177,16 +171,32 @@ public struct StoreImport: ~Copyable {
     ///
     /// - Parameters:
     ///   - revision: the newest of the other store, which may be a deletion's.
-    ///   - secondsSince1970: now.
+    ///   - bump: what is added to the revision; may be 0.
     ///   - tokenSecret: random; needed if users were taken over.
     public consuming func restored(
-        from revision: Int64, at secondsSince1970: Int64, membership: MembershipRecord,
+        from revision: Int64, bumpingRevisionBy bump: UInt64, membership: MembershipRecord,
         tokenSecret: [UInt8] = []
     ) throws(RestorationError) -> RestoredState {
         _ = releaseStrays()
         store.revision = max(store.revision, min(revision, SnapshotFormat.maximumNumber))
+        if bump == 0 { orderNewestChanges() }
         return try store.restored(
-            at: secondsSince1970, membership: membership, tokenSecret: tokenSecret)
+            bumpingRevisionBy: bump, membership: membership, tokenSecret: tokenSecret)
+    }
+
+    /// Without a bump, the newest revision stays in the history, where its changes need an order.
+    /// If they were all deletions, none was imported.
+    private mutating func orderNewestChanges() {
+        let revision: Int64 = store.revision
+        var newest: [VersionStorage] = []
+        store.tree.reader.scan(.everything) { version in
+            if version.modRevision == revision { newest.append(version) }
+            return true
+        }
+        for (index, version) in newest.enumerated() {
+            store.tree.upsert(version.copy(lease: version.lease, subRevision: UInt32(index)))
+        }
+        if newest.isEmpty, revision > 1 { store.markRestored() }
     }
 }
 
@@ -202,12 +212,12 @@ extension VersionStorage {
         }
     }
 
-    fileprivate func withoutLease() -> VersionStorage {
+    fileprivate func copy(lease: Int64, subRevision: UInt32) -> VersionStorage {
         withKey { key in
             withValue { value in
                 VersionStorage.make(
                     createRevision: createRevision, modRevision: modRevision, version: version,
-                    lease: 0, subRevision: 0, key: key, value: value)
+                    lease: lease, subRevision: subRevision, key: key, value: value)
             }
         }
     }
