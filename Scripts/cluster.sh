@@ -279,8 +279,9 @@ wait_ready() {
     local deadline=$((SECONDS + wait_seconds)) n ended
     for n in "$@"; do
         ended=no
+        # A linearizable read: `endpoint health` also fails while an alarm is active.
         until "$(bin)/kvctl" --endpoints "$(client_url "$n")" --dial-timeout 1s \
-            --command-timeout 2s endpoint health >/dev/null 2>&1; do
+            --command-timeout 2s get --prefix --count-only health >/dev/null 2>&1; do
             # It was being killed when it was taken for one that runs.
             if [ $ended = no ] && [[ " $found " == *" $n "* ]] && ! running_pid "$n" >/dev/null
             then
