@@ -34,7 +34,7 @@ struct OnceOptions: ParsableArguments {
                     "the definitions in the store could not be read in time; check --endpoints")
             }
         }
-        guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }
+        guard failures.isEmpty else { throw CommandFailure(lines: failures) }
         return true
     }
 
@@ -58,9 +58,14 @@ struct OnceOptions: ParsableArguments {
                 let old = try? Data(contentsOf: URL(filePath: definition.destination))
                 let difference = LineDifference.text(from: Array(old ?? Data()), to: contents)
                 if let difference {
-                    print(
-                        "\(definition.destination)\(old == nil ? " is new" : "")\n\(difference)",
-                        terminator: "")
+                    let title = "\(definition.destination)\(old == nil ? " is new" : "")"
+                    let lines = [title] + TerminalLines.split(difference)
+                    // Tabs are part of a file's layout.
+                    let shown = lines.map {
+                        $0.split(separator: "\t", omittingEmptySubsequences: false)
+                            .map { TerminalLines.escaped(String($0)) }.joined(separator: "\t")
+                    }
+                    print(shown.joined(separator: "\n"), terminator: "")
                 }
             }
         }
