@@ -4,7 +4,8 @@ import Glibc
 ///
 /// The new file has no name while it is written, so a crash leaves nothing behind. Without
 /// `O_TMPFILE` it has a hidden name in the same directory. It is never more accessible than the
-/// file that it replaces.
+/// file that it replaces. Links are followed, and anything but a regular file is rejected: see
+/// `FileDestination`.
 package final class AtomicFile {
     /// `O_TMPFILE`, which Glibc hides from Swift.
     private static let unnamed: Int32 = 0o20_000_000 | O_DIRECTORY
@@ -29,11 +30,12 @@ package final class AtomicFile {
     /// - Parameters:
     ///   - path: the destination, which need not exist.
     ///   - isPrivate: restricts the file to its owner instead of copying the old owner and mode.
-    ///   - stagingPath: a fixed temporary name in the same directory.
+    ///   - stagingPath: a fixed temporary name, on the file system of the file that is replaced.
     /// - Throws: `FileError` if the file cannot be created.
     package init(_ path: String, isPrivate: Bool = false, stagingPath: String? = nil)
         throws(FileError)
     {
+        let path: String = try FileDestination.regularFile(path)
         self.path = path
         self.stagingPath = stagingPath ?? Self.temporaryPath(beside: path)
         var old = stat()
@@ -42,7 +44,8 @@ package final class AtomicFile {
         // An unnamed file is linked through /proc.
         if stagingPath == nil, access("/proc/self/fd", X_OK) == 0 {
             descriptor = open(
-                Self.directory(of: path).cPath, O_WRONLY | Self.unnamed | O_CLOEXEC, mode)
+                FileDestination.directory(of: path).cPath, O_WRONLY | Self.unnamed | O_CLOEXEC, mode
+            )
         }
         if descriptor < 0 {
             // A leftover is not reused: another user may have it open.
@@ -61,7 +64,8 @@ package final class AtomicFile {
 
     /// A unique hidden name in the same directory. Its length is independent of the file's name.
     package static func temporaryPath(beside path: String) -> String {
-        directory(of: path) + ".martlet-\(String(UInt64.random(in: 0 ... .max), radix: 16)).part"
+        FileDestination.directory(of: path)
+            + ".martlet-\(String(UInt64.random(in: 0 ... .max), radix: 16)).part"
     }
 
     /// Appends to the new content.
@@ -99,12 +103,6 @@ package final class AtomicFile {
         ownsStagingPath = false
     }
 
-    /// With a trailing slash.
-    private static func directory(of path: String) -> String {
-        guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return "./" }
-        return String(decoding: path.utf8[...slash], as: UTF8.self)
-    }
-
     private func copyPermissions(of old: stat) {
         let keepsGroup =
             fchown(descriptor, old.st_uid, old.st_gid) == 0
@@ -116,7 +114,7 @@ package final class AtomicFile {
     }
 
     private func syncDirectory() throws(FileError) {
-        let directory = open(Self.directory(of: path).cPath, O_RDONLY | O_CLOEXEC)
+        let directory = open(FileDestination.directory(of: path).cPath, O_RDONLY | O_CLOEXEC)
         guard directory >= 0 else { return }  // It may be writable but not readable.
         defer { close(directory) }
         // EINVAL: this file system cannot sync directories.

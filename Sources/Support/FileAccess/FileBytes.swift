@@ -35,6 +35,10 @@ package enum FileBytes {
             count = retryingInterrupts { Glibc.read(descriptor, buffer.baseAddress, buffer.count) }
             initialized = max(count, 0)
         }
+        if count < 0, errno == EAGAIN {
+            waitUntilReady(descriptor, for: POLLIN)
+            return try readChunk(descriptor, name: name)
+        }
         guard count >= 0 else { throw FileError(.read, name) }
         return bytes
     }
@@ -48,9 +52,19 @@ package enum FileBytes {
             let count = retryingInterrupts {
                 rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             }
+            if count < 0, errno == EAGAIN {
+                waitUntilReady(descriptor, for: POLLOUT)
+                continue
+            }
             guard count > 0 else { throw FileError(.write, name) }
             rest = rest.dropFirst(count)
         }
+    }
+
+    /// Another process may have made an inherited pipe non-blocking.
+    private static func waitUntilReady(_ descriptor: Int32, for event: Int32) {
+        var waiting = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+        _ = poll(&waiting, 1, -1)
     }
 }
 

@@ -13,6 +13,7 @@ package struct FileError: Error, Equatable, CustomStringConvertible {
     package let path: String
     /// The `errno` value.
     package let code: Int32
+    private var explanation: String?
 
     init(_ operation: Operation, _ path: String, code: Int32 = errno) {
         self.operation = operation
@@ -20,11 +21,17 @@ package struct FileError: Error, Equatable, CustomStringConvertible {
         self.code = code
     }
 
+    /// A destination that must not be written.
+    init(_ path: String, because explanation: String) {
+        self.init(.write, path, code: EINVAL)
+        self.explanation = explanation
+    }
+
     /// Whether the file exceeded the reader's limit.
     package var isTooLarge: Bool { operation == .read && code == EFBIG }
 
-    /// The system's description of `code`.
-    package var reason: String { String(cString: strerror(code)) }
+    /// The cause; usually the system's description of `code`.
+    package var reason: String { explanation ?? String(cString: strerror(code)) }
 
     package var description: String {
         let verb =

@@ -35,6 +35,8 @@ package struct LocalCacheFile: Sendable {
 
     /// The records, without malformed lines; nil if the file cannot be read.
     package func read() -> [Record]? {
+        // Reading a pipe would block.
+        if case .stream = try? FileDestination(path) { return nil }
         guard let bytes = try? FileBytes.read(path, maxBytes: Self.maxBytes) else { return nil }
         return bytes.split(separator: UInt8(ascii: "\n")).compactMap { line -> Record? in
             var reader = JSONReader(Array(line), maxDepth: 1)

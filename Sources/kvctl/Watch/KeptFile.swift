@@ -60,7 +60,7 @@ struct KeptFile {
         }
         complaints = content.complaints
         guard content.bytes != written else { return }
-        try FileIO.write(content.bytes, to: path)
+        try FileIO.output(content.bytes, to: path)
         written = content.bytes
     }
 

@@ -41,6 +41,23 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).count == 2)
     }
 
+    @Test("a link stays, and a pipe is rejected", arguments: [false, true])
+    func specialFiles(inPlace: Bool) async throws {
+        defer { try? FileManager.default.removeItem(at: folder) }
+        try #require(mkdir(folder.path, 0o700) == 0 && symlink("shared/a.conf", path) == 0)
+        for (text, before) in [("1", nil), ("2", [49])] as [(String, [UInt8]?)] {
+            #expect(await place(text) { $0.isWrittenInPlace = inPlace } == .placed(before: before))
+            #expect(
+                try String(contentsOfFile: folder.path + "/shared/a.conf", encoding: .utf8) == text)
+        }
+        try #require(unlink(path) == 0 && mkfifo(path, 0o600) == 0)
+        guard case .failed(let reason) = await place("3", { $0.isWrittenInPlace = inPlace }) else {
+            Issue.record("a pipe was written to or replaced")
+            return
+        }
+        #expect(reason.contains("name a regular file"))
+    }
+
     @Test("neither the file nor its backup is more open than asked for", arguments: [false, true])
     func backupMode(inPlace: Bool) async throws {
         defer { try? FileManager.default.removeItem(at: folder) }

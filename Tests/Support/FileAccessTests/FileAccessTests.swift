@@ -54,12 +54,79 @@ import Testing
 
     @Test("a failed commit leaves nothing behind")
     func failedCommit() throws {
+        let file = try AtomicFile(path)
         try #require(mkdir(path, 0o700) == 0)
-        let error = #expect(throws: FileError.self) {
-            try AtomicFile.write([1], to: self.path, isSynced: false)
-        }
+        let error = #expect(throws: FileError.self) { try file.commit(isSynced: false) }
+        file.discard()
         #expect(error?.operation == .rename && error?.code == EISDIR)
         #expect(try names() == ["file"])
+    }
+
+    private func kind(_ path: String) -> mode_t {
+        var status = stat()
+        lstat(path, &status)
+        return status.st_mode & S_IFMT
+    }
+
+    @Test("a chain of links stays, and its target is created and then replaced")
+    func links() throws {
+        try #require(mkdir(directory + "/shared", 0o700) == 0)
+        try #require(symlink("shared/next", path) == 0)
+        try #require(symlink("target", directory + "/shared/next") == 0)
+        for content: UInt8 in [1, 2] {
+            try AtomicFile.write([content], to: path, isSynced: true)
+            #expect(try FileBytes.read(directory + "/shared/target", maxBytes: 1) == [content])
+        }
+        #expect(kind(path) == S_IFLNK && kind(directory + "/shared/next") == S_IFLNK)
+        try #require(symlink("loop", directory + "/loop") == 0)
+        let error = #expect(throws: FileError.self) {
+            try FileDestination(self.directory + "/loop")
+        }
+        #expect(error?.code == ELOOP)
+    }
+
+    @Test(
+        "another user's link leads only to that user's files",
+        .enabled(if: geteuid() == 0, "changing an owner takes root"))
+    func foreignLink() throws {
+        let target = directory + "/target"
+        try #require(symlink(target, path) == 0 && lchown(path, 65_534, 65_534) == 0)
+        #expect(throws: FileError.self) {
+            try AtomicFile.write([2], to: self.path, isSynced: false)
+        }
+        try AtomicFile.write([1], to: target, isSynced: false)
+        #expect(throws: FileError.self) {
+            try AtomicFile.write([2], to: self.path, isSynced: false)
+        }
+        #expect(try FileBytes.read(target, maxBytes: 1) == [1])
+        try #require(chown(target, 65_534, 65_534) == 0)
+        try AtomicFile.write([2], to: path, isSynced: false)
+        #expect(try FileBytes.read(target, maxBytes: 1) == [2])
+    }
+
+    @Test("a pipe is written to or rejected, and never replaced")
+    func pipe() throws {
+        try #require(mkfifo(path, 0o600) == 0)
+        let cache = LocalCacheFile(path: path, isPrivate: true)
+        #expect(cache.read() == nil)
+        #expect(throws: FileError.self) { try cache.write([]) }
+        #expect(throws: FileError.self) { try FileDestination.regularFile("-") }
+        let reader = open(path, O_RDONLY | O_NONBLOCK)
+        defer { close(reader) }
+        let file = try OutputFile(path)
+        try file.write([1, 2])
+        try file.commit(isSynced: true)
+        #expect(try FileBytes.readChunk(reader, name: path) == [1, 2])
+        #expect(file.hasStreamed && kind(path) == S_IFIFO)
+    }
+
+    @Test("the file behind a descriptor's name is appended to, not replaced")
+    func descriptor() throws {
+        try AtomicFile.write([1], to: path, isSynced: false)
+        let descriptor = open(path, O_RDWR)
+        defer { close(descriptor) }
+        try OutputFile("/dev/fd/\(descriptor)").write([2])
+        #expect(try FileBytes.readChunk(descriptor, name: path) == [1, 2])
     }
 
     @Test("writers in one process do not share a temporary name")

@@ -8,12 +8,16 @@ struct PlacedFile {
     /// Filters the output of the check and the reload command.
     var redactor = ValueRedactor()
 
-    private var path: String { definition.destination }
+    /// The destination after following links, so that a link stays one.
+    private var path: String {
+        (try? FileDestination.regularFile(definition.destination)) ?? definition.destination
+    }
 
-    private var backupPath: String { path + ".bak" }
+    private var backupPath: String { definition.destination + ".bak" }
 
     /// Hidden, so that a service which reads all files of its folder doesn't take it.
     private var stagedPath: String {
+        let path: String = path
         let slash = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
         return path[..<slash] + ".\(path[slash...]).kvagent"
     }
@@ -26,8 +30,9 @@ struct PlacedFile {
     /// A check that names the staged file runs before. One that doesn't, such as `nginx -t`, looks at what is in
     /// place: for it the file takes its place first, and the old one comes back if the check fails.
     func place(_ contents: [UInt8]) async -> ReloadGroup.Placing {
-        let before = (try? Data(contentsOf: URL(filePath: path))).map { Array($0) }
         do throws(FileFault) {
+            let file: String = try Self.regularFile(definition.destination)
+            let before = (try? Data(contentsOf: URL(filePath: file))).map { Array($0) }
             if before == contents {
                 try applyAccess(to: path, like: path)
                 if definition.keepsBackup { restrictBackup() }
@@ -69,7 +74,12 @@ struct PlacedFile {
 
     // MARK: - Files
 
+    private static func regularFile(_ path: String) throws(FileFault) -> String {
+        do { return try FileDestination.regularFile(path) } catch { throw fault(error) }
+    }
+
     private func makeFolder() throws(FileFault) {
+        let path: String = path
         guard let slash = path.lastIndex(of: "/"), slash != path.startIndex else { return }
         do {
             try FileManager.default.createDirectory(
@@ -104,6 +114,7 @@ struct PlacedFile {
 
     /// Gives the backup the owner of the current file, and at most its mode and the template's.
     private func backUp(_ contents: [UInt8]) throws(FileFault) {
+        let backupPath: String = try Self.regularFile(backupPath)
         do throws(FileError) {
             try AtomicFile.write(contents, to: backupPath, isPrivate: true, isSynced: true)
         } catch {
@@ -128,7 +139,7 @@ struct PlacedFile {
 
     /// Writes into the destination itself, after giving it the staged file's owner and mode.
     private func overwrite(with contents: [UInt8]) throws(FileFault) {
-        let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw Self.fault("can't be written", path) }
         defer { close(descriptor) }
         try applyAccess(to: path, like: stagedPath)
