@@ -160,7 +160,7 @@ let package = Package(
         library("Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient"]),
         library(
             "Sources/Client/ClientCommand",
-            ["ArgumentParser", "FileAccess", "KVClient", "NIOPosix", "Settings"]),
+            ["ArgumentParser", "FileAccess", "KVClient", "NIOPosix", "Settings", "TextDecoding"]),
         program(
             "Sources/kvctl",
             [

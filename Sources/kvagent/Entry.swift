@@ -16,17 +16,23 @@ enum Entry {
                 try command.run()
             }
         } catch let failure as CommandFailure {
-            end(failure.text, failure.status)
+            end(failure.lines, failure.status)
         } catch let error as KVClientError {
-            end("\(error)", ExitStatus.of(error))
+            end(["\(error)"], ExitStatus.of(error))
         } catch {
-            KVAgentCommand.exit(withError: error)
+            let status: Int32 = KVAgentCommand.exitCode(for: error).rawValue
+            guard status != ExitStatus.success else { KVAgentCommand.exit(withError: error) }
+            exit(status, saying: TerminalLines.split(KVAgentCommand.fullMessage(for: error)))
         }
     }
 
-    private static func end(_ text: String, _ status: Int32) -> Never {
-        try? FileIO.writeAll(Array("kvagent: \(text)\n".utf8), to: STDERR_FILENO, name: "stderr")
-        exit(status)
+    private static func end(_ lines: [String], _ status: Int32) -> Never {
+        exit(status, saying: ["kvagent: \(lines.first ?? "")"] + lines.dropFirst())
+    }
+
+    private static func exit(_ status: Int32, saying lines: [String]) -> Never {
+        try? FileIO.writeAll(TerminalLines.bytes(lines), to: STDERR_FILENO, name: "stderr")
+        Glibc.exit(status)
     }
 }
 

@@ -30,6 +30,9 @@ struct StatusCommand: AsyncParsableCommand {
             throw CommandFailure(
                 "no agent answers at \(http): \(error); start it, or say --http HOST:PORT")
         }
-        print(String(decoding: bytes, as: UTF8.self), terminator: "")
+        let text = String(decoding: bytes, as: UTF8.self)
+        // A released agent escapes only part of its text.
+        let lines: [String] = json ? [text] : TerminalLines.split(text).map(TerminalLines.escaped)
+        print(lines.joined(separator: "\n"), terminator: "")
     }
 }

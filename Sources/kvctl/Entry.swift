@@ -63,7 +63,7 @@ enum Entry {
             }
             return ExitStatus.success
         } catch let failure as CommandFailure {
-            if !failure.text.isEmpty { Output.complain(failure.text) }
+            if !failure.text.isEmpty { Output.complain(lines: failure.lines) }
             return failure.status
         } catch let error as FileError {
             Output.complain(error.description)
@@ -84,10 +84,10 @@ enum Entry {
             Output.write(text + "\n")
             return ExitStatus.success
         case .validationFailure:
-            Output.note(text)
+            Output.note(lines: TerminalLines.split(text))
             return ExitStatus.usage
         case let code:
-            if !text.isEmpty { Output.note(text) }
+            if !text.isEmpty { Output.note(lines: TerminalLines.split(text)) }
             return code.rawValue
         }
     }

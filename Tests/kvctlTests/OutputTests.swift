@@ -110,7 +110,7 @@ struct OutputTests {
         var forest = KeyForest()
         for key in ["a", "a-b", "a/b", "a/c/d", "a/c/e", "e"] { forest.add(key.utf8) }
         var output = BufferedOutput()
-        forest.draw(to: &output) { name, _ in String(decoding: name, as: UTF8.self) }
+        forest.draw(to: &output) { name, _ in Array(name) }
         #expect(
             text(output.bytes)
                 == "├── a\n├── a-b\n├── a/\n│   ├── b\n│   └── c/\n│       ├── d\n"

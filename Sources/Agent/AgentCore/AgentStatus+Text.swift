@@ -1,4 +1,5 @@
 import KVDiscovery
+import TextDecoding
 
 extension AgentStatus {
     /// As `kvagent status` prints it.
@@ -34,15 +35,11 @@ extension AgentStatus {
                     + (port.trouble.map(Self.line) ?? load))
         }
         for fault in faults { lines.append("mistake    \(Self.line("\(fault)"))") }
-        return lines.joined(separator: "\n") + "\n"
+        return lines.map { TerminalText.escaped($0.utf8) + "\n" }.joined()
     }
 
-    /// What others wrote, in one line and without what a terminal would obey.
+    /// Output of several lines, as one.
     private static func line(_ text: String) -> String {
-        let parts = text.split { $0.isNewline }.joined(separator: " ")
-        let isHarmless = { (scalar: Unicode.Scalar) in
-            scalar.value >= 0x20 && !(0x7f...0x9f).contains(scalar.value)
-        }
-        return String(String.UnicodeScalarView(parts.unicodeScalars.filter(isHarmless)))
+        text.split { $0.isNewline }.joined(separator: " ")
     }
 }

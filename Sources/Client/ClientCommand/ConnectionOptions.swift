@@ -68,8 +68,11 @@ package struct ConnectionOptions: ParsableArguments {
                 endpoints: servers, dialTimeout: dialTimeout.duration,
                 commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(),
                 user: try user(), reason: reason),
-            eventLoops: MultiThreadedEventLoopGroup(numberOfThreads: 1))
+            eventLoops: Self.eventLoops)
     }
+
+    /// Shared, because a command that retries makes a client for each attempt.
+    private static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
     // MARK: - Flags, and what holds where they aren't typed
 
@@ -137,18 +140,14 @@ package struct ConnectionOptions: ParsableArguments {
     /// A command of kvctl's that people are told to run: for the servers that were given to this one.
     package func suggestion(_ command: String) -> String {
         guard command.hasPrefix("kvctl "), !command.hasSuffix(" --help") else { return command }
-        let command =
-            command + (login.nameFlag ?? "")
-            + (profile.map { " --profile " + $0.shellQuoted } ?? "")
-        let isComplete = endpoints.isEmpty || command.contains(" --endpoints ")
-        guard !isComplete else { return command }
-        let files = [
-            ("--cacert", authorityFile), ("--cert", certificateFile), ("--key", keyFile),
-        ]
-        return files.reduce(
-            command + " --endpoints " + endpoints.joined(separator: ",").shellQuoted
-        ) { command, file in
-            command + (file.1.map { " \(file.0) \($0.shellQuoted)" } ?? "")
+        func flag(_ name: String, _ value: String?) -> String {
+            command.contains(" \(name) ") ? "" : value.map { " \(name) \($0.shellQuoted)" } ?? ""
         }
+        let user: String = command.contains(" --user ") ? "" : login.nameFlag ?? ""
+        let start: String = command + user + flag("--profile", profile)
+        guard !endpoints.isEmpty else { return start }
+        return start + flag("--endpoints", endpoints.joined(separator: ","))
+            + flag("--cacert", authorityFile) + flag("--cert", certificateFile)
+            + flag("--key", keyFile)
     }
 }

@@ -18,11 +18,18 @@ package enum ExitStatus {
 
 /// Ends the program with a text on stderr and an exit code.
 package struct CommandFailure: Error, Equatable {
-    package let text: String
+    /// Each is printed as one line: a newline within it is escaped.
+    package let lines: [String]
     package let status: Int32
 
+    package var text: String { lines.joined(separator: "\n") }
+
     package init(_ text: String, status: Int32 = ExitStatus.failure) {
-        self.text = text
+        self.init(lines: [text], status: status)
+    }
+
+    package init(lines: [String], status: Int32 = ExitStatus.failure) {
+        self.lines = lines
         self.status = status
     }
 
@@ -34,6 +41,7 @@ package struct CommandFailure: Error, Equatable {
     /// A write whose outcome is open, with the command that shows it.
     package static func outcomeUnknown(_ error: KVClientError, check: String) -> CommandFailure {
         CommandFailure(
-            "outcome unknown, check with: \(check)\n  \(error)", status: ExitStatus.outcomeUnknown)
+            lines: ["outcome unknown, check with: \(check)", "  \(error)"],
+            status: ExitStatus.outcomeUnknown)
     }
 }

@@ -1,6 +1,7 @@
 import FileAccess
 import Glibc
 import Settings
+import TextDecoding
 
 /// File access for commands, with errors as `CommandFailure`.
 package enum FileIO {
@@ -36,9 +37,21 @@ package enum FileIO {
         }
     }
 
-    /// Writes a file in one go; what was there under that name stays until all is written.
-    package static func write(_ content: [UInt8], to path: [UInt8]) throws(CommandFailure) {
-        try write(content, to: String(rawBytes: path))
+    /// Like `write`, for a destination that may also be a pipe, a device or `-`.
+    package static func output(_ content: [UInt8], to path: String) throws(CommandFailure) {
+        do throws(FileError) {
+            let file = try OutputFile(path)
+            try file.write(content)
+            try file.commit(isSynced: false)
+        } catch {
+            throw failure(error)
+        }
+    }
+
+    /// Rejects `-` where a directory is to be written.
+    package static func checkDirectoryName(_ path: String) throws(CommandFailure) {
+        guard path == FileDestination.dash else { return }
+        throw .usage("a directory can't be written to standard output; name one, such as ./-")
     }
 
     package static func writeAll(
@@ -49,7 +62,7 @@ package enum FileIO {
         }
     }
 
-    private static func failure(_ error: FileError) -> CommandFailure {
+    package static func failure(_ error: FileError) -> CommandFailure {
         CommandFailure(
             error.isTooLarge ? "\(error.path) is larger than \(maximumBytes) bytes" : "\(error)")
     }
@@ -86,6 +99,14 @@ extension String {
                 }
             }
         if isPlain { return self }
+        // Output escapes control characters, and only this form makes a shell decode them again.
+        guard TerminalText.escaped(rawBytes) == self else {
+            let bytes: [UInt8] = rawBytes.flatMap {
+                $0 == UInt8(ascii: "\\") || $0 == UInt8(ascii: "'")
+                    ? [UInt8(ascii: "\\"), $0] : [$0]
+            }
+            return "$'\(TerminalText.escaped(bytes))'"
+        }
         return "'"
             + split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''")
             + "'"

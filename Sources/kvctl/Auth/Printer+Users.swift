@@ -53,14 +53,14 @@ extension Printer {
                 }.json)
         }
         var text = TextBuilder()
-        text.line("Role \(name)")
+        text.line(Array("Role \(name)".utf8))
         text.line("KV Read:")
         for permission in role.perm where permission.permType != .write {
-            text.line("\t" + range(permission))
+            text.line(Array("\t\(range(permission))".utf8))
         }
         text.line("KV Write:")
         for permission in role.perm where permission.permType != .read {
-            text.line("\t" + range(permission))
+            text.line(Array("\t\(range(permission))".utf8))
         }
         return text.bytes
     }

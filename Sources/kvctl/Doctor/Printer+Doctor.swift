@@ -21,10 +21,11 @@ extension Printer {
         case .simple:
             var text = TextBuilder()
             for finding in findings {
+                let check: String = Self.padded(finding.check.rawValue, 8)
                 let member = finding.member.isEmpty ? "" : finding.member + ": "
                 text.line(
-                    "\(Self.mark(finding.verdict))  \(Self.padded(finding.check.rawValue, 8))  "
-                        + member + finding.text)
+                    Self.mark(finding.verdict) + Style.plain("  \(check)  \(member)\(finding.text)")
+                )
                 for remedy in finding.remedies {
                     text.line(Self.padded("", 19) + Self.text(remedy))
                 }
@@ -33,7 +34,7 @@ extension Printer {
         }
     }
 
-    private static func mark(_ verdict: Finding.Verdict) -> String {
+    private static func mark(_ verdict: Finding.Verdict) -> [UInt8] {
         switch verdict {
         case .ok: Style.added("ok     ", on: 1)
         case .wrong: Style.removed("WRONG  ", on: 1)

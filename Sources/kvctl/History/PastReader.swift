@@ -75,7 +75,7 @@ enum PastValue: Equatable {
     ) -> PastValue {
         switch later.previousRevision {
         case 0: .absent
-        case 1...revision:
+        case let previous where previous > 0 && previous <= revision:
             if later.hasPrevKv {
                 .value(later.prevKv)
             } else if let earlier, earlier.kv.modRevision == later.previousRevision {

@@ -79,17 +79,20 @@ extension Printer {
     }
 
     /// Lines that went and came; of what is no text only how much there is.
-    func difference(from old: Data?, to new: Data?) -> [String] {
+    func difference(from old: Data?, to new: Data?) -> [[UInt8]] {
+        let same: [[UInt8]] = [Style.plain("  the same value again")]
         guard let oldLines = lines(old), let newLines = lines(new) else {
-            guard old != new else { return ["  the same value again"] }
-            return (old.map { ["- \($0.count) bytes"] } ?? [])
-                + (new.map { ["+ \($0.count) bytes"] } ?? [])
+            guard old != new else { return same }
+            return (old.map { [Style.plain("- \($0.count) bytes")] } ?? [])
+                + (new.map { [Style.plain("+ \($0.count) bytes")] } ?? [])
         }
-        if old == new { return old == nil ? [] : ["  the same value again"] }
+        if old == new { return old == nil ? [] : same }
         let difference = LineDifference.between(oldLines, newLines)
-        guard !difference.isEmpty else { return ["  only the end of the last line differs"] }
+        guard !difference.isEmpty else {
+            return [Style.plain("  only the end of the last line differs")]
+        }
         var (removed, added): (Set<String>, Set<String>) = ([], [])
-        let shown = difference.compactMap { line -> String? in
+        let shown = difference.compactMap { line -> [UInt8]? in
             switch line {
             case .unchanged: return nil
             case .removed(let text):
@@ -103,7 +106,7 @@ extension Printer {
         // A tab is shown as \t, and so is what was typed like this.
         return shown
             + (removed.isDisjoint(with: added)
-                ? [] : ["  they look the same; --hex shows the bytes"])
+                ? [] : [Style.plain("  they look the same; --hex shows the bytes")])
     }
 
     /// Nil if it is no text.

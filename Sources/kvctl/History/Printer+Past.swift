@@ -24,7 +24,7 @@ extension Printer {
             case (_?, _?): text.line(Style.changed("~ \(key)", on: 1))
             }
             for line in self.difference(from: item.old?.value, to: item.new?.value) {
-                text.line("    \(line)")
+                text.line(Style.plain("    ") + line)
             }
         }
         for key in difference.unknown {

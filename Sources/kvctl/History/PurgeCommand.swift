@@ -66,8 +66,8 @@ extension HistoryCommand {
                         ("remains", .array(remains.map(JSON.string))),
                     ]))
             Output.note(
-                (["kvctl: change a leaked secret anyway. These remain:"] + remains)
-                    .joined(separator: "\n  - "))
+                lines: ["kvctl: change a leaked secret anyway. These remain:"]
+                    + remains.map { "  - \($0)" })
         }
     }
 }

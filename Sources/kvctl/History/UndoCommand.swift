@@ -133,7 +133,7 @@ struct UndoCommand: AsyncParsableCommand {
     private func ask(_ difference: StateDifference) throws(CommandFailure) {
         if globals.writeOut == .json || !Output.isTerminal(STDOUT_FILENO) {
             let plain = Printer(format: .simple, isHex: globals.hex)
-            Output.hint(String(rawBytes: plain.difference(difference)))
+            Output.preview(plain.difference(difference))
         }
         Output.hint("Revert it (\(difference.summary))? [y/N] ")
         var lines = TextLines.standardInput()

@@ -46,50 +46,59 @@ struct KeyForest {
         return Entry(name: name, keys: keys.lowerBound..<outside, isFolder: true)
     }
 
-    /// Draws the tree.
-    func draw(
-        to output: inout BufferedOutput, _ text: (ArraySlice<UInt8>, _ isFolder: Bool) -> String
-    ) {
-        draw(ends.indices, depth: 0, indent: "", to: &output, text)
+    private enum Step {
+        case entry(Entry, isLast: Bool)
+        /// The end of the innermost open folder.
+        case end(isLast: Bool)
     }
 
-    private func draw(
-        _ keys: Range<Int>, depth: Int, indent: String, to output: inout BufferedOutput,
-        _ text: (ArraySlice<UInt8>, Bool) -> String
-    ) {
-        var rest = keys
-        while !rest.isEmpty {
+    /// Depth first, without recursion: a key can have a million segments.
+    private func walk(_ visit: (Step) -> Void) {
+        var levels: [(rest: Range<Int>, depth: Int)] = [(ends.indices, 0)]
+        while let (rest, depth) = levels.popLast() {
+            guard !rest.isEmpty else {
+                if let outer = levels.last { visit(.end(isLast: outer.rest.isEmpty)) }
+                continue
+            }
             let entry = entry(rest, depth: depth)
-            rest = entry.keys.upperBound..<rest.upperBound
-            output.line(
-                indent + (rest.isEmpty ? "└── " : "├── ") + text(entry.name, entry.isFolder))
-            guard entry.isFolder else { continue }
-            draw(
-                entry.keys, depth: depth + entry.name.count,
-                indent: indent + (rest.isEmpty ? "    " : "│   "), to: &output, text)
+            levels.append((entry.keys.upperBound..<rest.upperBound, depth))
+            visit(.entry(entry, isLast: entry.keys.upperBound == rest.upperBound))
+            if entry.isFolder { levels.append((entry.keys, depth + entry.name.count)) }
+        }
+    }
+
+    /// Draws the tree.
+    func draw(
+        to output: inout BufferedOutput, _ text: (ArraySlice<UInt8>, _ isFolder: Bool) -> [UInt8]
+    ) {
+        func margin(_ isLast: Bool) -> String.UTF8View { (isLast ? "    " : "│   ").utf8 }
+        var indent: [UInt8] = []
+        walk { step in
+            switch step {
+            case .entry(let entry, let isLast):
+                output.raw(indent)
+                output.raw((isLast ? "└── " : "├── ").utf8)
+                output.line(text(entry.name, entry.isFolder))
+                if entry.isFolder { indent += margin(isLast) }
+            case .end(let isLast): indent.removeLast(margin(isLast).count)
+            }
         }
     }
 
     /// Writes an array of entries; folders have `children`.
     func writeJSON(to output: inout BufferedOutput) {
-        writeJSON(ends.indices, depth: 0, to: &output)
-    }
-
-    private func writeJSON(_ keys: Range<Int>, depth: Int, to output: inout BufferedOutput) {
         output.raw("[".utf8)
-        var rest = keys
-        while !rest.isEmpty {
-            let entry = entry(rest, depth: depth)
-            rest = entry.keys.upperBound..<rest.upperBound
-            let members = JSONObject { Printer.addText("name", entry.name, to: &$0) }.json.text
-            if entry.isFolder {
-                output.raw((members.dropLast() + #","children":"#).utf8)
-                writeJSON(entry.keys, depth: depth + entry.name.count, to: &output)
-                output.raw("}".utf8)
-            } else {
-                output.raw(members.utf8)
+        walk { step in
+            switch step {
+            case .entry(let entry, let isLast):
+                let members = JSONObject { Printer.addText("name", entry.name, to: &$0) }.json.text
+                if entry.isFolder {
+                    output.raw((members.dropLast() + #","children":["#).utf8)
+                } else {
+                    output.raw((members + (isLast ? "" : ",")).utf8)
+                }
+            case .end(let isLast): output.raw((isLast ? "]}" : "]},").utf8)
             }
-            if !rest.isEmpty { output.raw(",".utf8) }
         }
         output.raw("]".utf8)
     }

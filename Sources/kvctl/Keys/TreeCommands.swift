@@ -31,7 +31,7 @@ struct ListCommand: AsyncParsableCommand {
             }
             let text = globals.printer.cell(Data(name))
             output.line(
-                name.last == UInt8(ascii: "/") ? Style.directory(text, on: 1) : text)
+                name.last == UInt8(ascii: "/") ? Style.directory(text, on: 1) : Style.plain(text))
         }
         let own = folder.rawBytes
         if !prefix.isEmpty, own.count < prefix.count, try await client.get(own) != nil {
@@ -39,7 +39,7 @@ struct ListCommand: AsyncParsableCommand {
         }
         var listing = FolderListing(client, prefix: prefix)
         try await listing.read(show)
-        if globals.writeOut == .json { output.line(JSON.array(names).text) }
+        if globals.writeOut == .json { output.line(Array(JSON.array(names).text.utf8)) }
         output.flush()
         if isEmpty { await SlashHint.note(for: prefix, client) }
     }
@@ -129,7 +129,7 @@ struct TreeCommand: AsyncParsableCommand {
             if !prefix.isEmpty { output.line(printer.cell(Data(prefix))) }
             forest.draw(to: &output) { name, isFolder in
                 let text = printer.cell(Data(name))
-                return isFolder ? Style.directory(text, on: 1) : text
+                return isFolder ? Style.directory(text, on: 1) : Style.plain(text)
             }
         }
         output.flush()

@@ -1,9 +1,11 @@
+import ClientCommand
+
 /// Lines whose cells stand below each other, without borders.
 struct AlignedLines {
     private var rows: [[String]] = []
 
     /// All rows have as many cells; the last may have any length.
-    mutating func add(_ row: [String]) { rows.append(row) }
+    mutating func add(_ row: [String]) { rows.append(row.map(TerminalLines.escaped)) }
 
     var text: String {
         let widths = (rows.first ?? []).indices.map { column in

@@ -14,19 +14,30 @@ enum Output {
         put(text.rawBytes, to: STDOUT_FILENO)
     }
 
-    /// A line for the person at the terminal.
-    static func note(_ text: String) {
-        put((text + "\n").rawBytes, to: STDERR_FILENO)
+    /// One line for the person at the terminal. Like all text on stderr, it is escaped here.
+    static func note(_ text: String) { note(lines: [text]) }
+
+    static func note(lines: [String]) {
+        put(TerminalLines.bytes(lines), to: STDERR_FILENO)
     }
 
     /// Text without a line's end for the person at the terminal.
     static func hint(_ text: String) {
-        put(text.rawBytes, to: STDERR_FILENO)
+        put(Style.plain(text), to: STDERR_FILENO)
     }
 
+    /// A `Printer`'s text, which it has escaped, for the person at the terminal.
+    static func preview(_ printed: [UInt8]) { put(printed, to: STDERR_FILENO) }
+
+    /// Erases what `hint` wrote.
+    static func clearHint() { put(Array("\r\u{1b}[K".utf8), to: STDERR_FILENO) }
+
     /// A line about what went wrong.
-    static func complain(_ text: String) {
-        note("\(Style.error("kvctl:", on: STDERR_FILENO)) \(text)")
+    static func complain(_ text: String) { complain(lines: [text]) }
+
+    static func complain(lines: [String]) {
+        let prefix: [UInt8] = Style.error("kvctl:", on: STDERR_FILENO) + [UInt8(ascii: " ")]
+        put(prefix + TerminalLines.bytes(lines), to: STDERR_FILENO)
     }
 
     static func isTerminal(_ descriptor: Int32) -> Bool {
@@ -62,8 +73,12 @@ struct BufferedOutput {
     /// What isn't written yet.
     private(set) var bytes: [UInt8] = []
 
-    mutating func line(_ text: String) {
-        bytes += text.utf8
+    /// Text, which is escaped.
+    mutating func line(_ text: String) { line(Style.plain(text)) }
+
+    /// Bytes as they are.
+    mutating func line(_ content: [UInt8]) {
+        bytes += content
         bytes.append(UInt8(ascii: "\n"))
         if bytes.count >= Self.pieceBytes { flush() }
     }
@@ -80,25 +95,27 @@ struct BufferedOutput {
     }
 }
 
-/// Colours, on terminals only, and never where `NO_COLOR` is set.
+/// Escapes text and colours it: on terminals only, and never where `NO_COLOR` is set.
 enum Style {
-    static func error(_ text: String, on descriptor: Int32) -> String {
+    static func plain(_ text: String) -> [UInt8] { Array(TerminalLines.escaped(text).utf8) }
+
+    static func error(_ text: String, on descriptor: Int32) -> [UInt8] {
         paint(text, "31", descriptor)
     }
 
-    static func added(_ text: String, on descriptor: Int32) -> String {
+    static func added(_ text: String, on descriptor: Int32) -> [UInt8] {
         paint(text, "32", descriptor)
     }
 
-    static func removed(_ text: String, on descriptor: Int32) -> String {
+    static func removed(_ text: String, on descriptor: Int32) -> [UInt8] {
         paint(text, "31", descriptor)
     }
 
-    static func changed(_ text: String, on descriptor: Int32) -> String {
+    static func changed(_ text: String, on descriptor: Int32) -> [UInt8] {
         paint(text, "33", descriptor)
     }
 
-    static func directory(_ text: String, on descriptor: Int32) -> String {
+    static func directory(_ text: String, on descriptor: Int32) -> [UInt8] {
         paint(text, "34", descriptor)
     }
 
@@ -107,8 +124,9 @@ enum Style {
         (descriptor, Output.isTerminal(descriptor) && getenv("NO_COLOR") == nil)
     }
 
-    private static func paint(_ text: String, _ code: String, _ descriptor: Int32) -> String {
-        guard isPainted.contains(where: { $0 == (descriptor, true) }) else { return text }
-        return "\u{1b}[\(code)m\(text)\u{1b}[0m"
+    private static func paint(_ text: String, _ code: String, _ descriptor: Int32) -> [UInt8] {
+        let text: String = TerminalLines.escaped(text)
+        guard isPainted.contains(where: { $0 == (descriptor, true) }) else { return plain(text) }
+        return Array("\u{1b}[\(code)m\(text)\u{1b}[0m".utf8)
     }
 }

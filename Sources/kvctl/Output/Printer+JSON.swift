@@ -1,6 +1,6 @@
+import ClientCommand
 import JSONCoding
 import KVClient
-import Settings
 
 // The JSON of etcdctl: field names of the API, bytes in base64, zero values left out.
 
@@ -20,7 +20,11 @@ extension Printer {
 
     /// A line of text, or with `-w json` an object.
     func result(_ text: String, _ members: [(String, JSON)]) -> [UInt8] {
-        format == .json ? jsonLine(.object(members)) : (text + "\n").rawBytes
+        result(lines: [text], members)
+    }
+
+    func result(lines: [String], _ members: [(String, JSON)]) -> [UInt8] {
+        format == .json ? jsonLine(.object(members)) : TerminalLines.bytes(lines)
     }
 
     static func json(_ header: Etcd.ResponseHeader) -> JSON {

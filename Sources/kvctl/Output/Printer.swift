@@ -1,5 +1,7 @@
+import ClientCommand
 import FoundationEssentials
 import KVClient
+import Settings
 
 /// Turns answers into what is printed, in the chosen format. It only builds text; commands write
 /// it.
@@ -17,10 +19,10 @@ struct Printer {
 
     /// One line: text with its control characters spelled out, or else hexadecimal.
     func cell(_ data: Data) -> String {
-        guard !isHex, let text = String(validating: data, as: UTF8.self) else {
+        guard !isHex, String(validating: data, as: UTF8.self) != nil else {
             return data.map { "\\x" + Self.hexByte($0) }.joined()
         }
-        return text.unicodeScalars.contains(where: Self.isControl) ? Self.spelled(text) : text
+        return TerminalLines.escaped(String(rawBytes: data))
     }
 
     /// A cell of a table, which may have several lines.
@@ -37,41 +39,21 @@ struct Printer {
     static func hexByte(_ byte: UInt8) -> String {
         (byte < 16 ? "0" : "") + String(byte, radix: 16)
     }
-
-    /// Those of ASCII and Latin-1, which terminals obey, the mark that Windows puts before UTF-8, which nobody
-    /// sees, and those that stand for single bytes in arguments, which stdout would turn into these.
-    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.value {
-        case 0..<0x20, 0x7f..<0xa0, 0xfeff, 0x10_ff00...: true
-        default: false
-        }
-    }
-
-    private static func spelled(_ text: String) -> String {
-        text.unicodeScalars.reduce(into: "") { line, scalar in
-            switch scalar {
-            case "\n": line += "\\n"
-            case "\r": line += "\\r"
-            case "\t": line += "\\t"
-            case _ where isControl(scalar):
-                line += String(scalar).utf8.map { "\\x" + hexByte($0) }.joined()
-            default: line.unicodeScalars.append(scalar)
-            }
-        }
-    }
 }
 
 /// Bytes and lines put together.
 struct TextBuilder {
     private(set) var bytes: [UInt8] = []
 
+    /// Bytes as they are: data, and output that must match etcdctl's.
     mutating func line(_ content: [UInt8]) {
         bytes += content
         bytes.append(UInt8(ascii: "\n"))
     }
 
+    /// Text, which is escaped.
     mutating func line(_ text: String) {
-        line(Array(text.utf8))
+        line(Style.plain(text))
     }
 
     mutating func raw(_ content: [UInt8]) {

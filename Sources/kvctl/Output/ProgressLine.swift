@@ -26,7 +26,7 @@ struct ProgressLine {
     }
 
     private func clear() {
-        if isShown { Output.hint("\r\u{1b}[K") }
+        if isShown { Output.clearHint() }
     }
 
     private func draw() {

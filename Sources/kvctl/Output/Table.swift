@@ -1,3 +1,5 @@
+import ClientCommand
+
 /// A table with borders, as etcdctl draws it. A cell may have several lines.
 struct Table {
     private let header: [String]
@@ -5,14 +7,14 @@ struct Table {
     private var rows: [[[String]]] = []
 
     init(_ header: [String]) {
-        self.header = header
+        self.header = header.map(TerminalLines.escaped)
     }
 
     mutating func add(_ row: [String]) {
         precondition(row.count == header.count, "a row needs one cell per column")
         rows.append(
             row.map {
-                $0.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+                TerminalLines.split($0).map(TerminalLines.escaped)
             })
     }
 

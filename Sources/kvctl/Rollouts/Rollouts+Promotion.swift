@@ -59,9 +59,11 @@ extension Rollouts {
                 let prefix = String(rawBytes: entry.rollout.prefix).shellQuoted
                 let count = batches[..<index].reduce(0) { $0 + $1.count }
                 throw CommandFailure(
-                    "\(error.text)\n  \(count) of \(promotions.count) new values or more are everybody's already. To "
-                        + "go on: kvctl rollout promote \(prefix). To go back: kvctl rollout abort \(prefix), and then "
-                        + "kvctl rollback \(prefix) --to \(entry.revision)", status: error.status)
+                    lines: error.lines + [
+                        "  \(count) of \(promotions.count) new values or more are everybody's already. To "
+                            + "go on: kvctl rollout promote \(prefix). To go back: kvctl rollout abort \(prefix), and then "
+                            + "kvctl rollback \(prefix) --to \(entry.revision)"
+                    ], status: error.status)
             }
         }
     }

@@ -18,7 +18,7 @@ struct CompactionCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let response = try await writing(check: "kvctl get x --rev \(max(revision - 1, 1))") {
+        let response = try await writing(check: "kvctl get x --rev \(max(revision, 2) - 1)") {
             () throws(KVClientError) in
             try await client.compact(revision, physical: physical)
         }
