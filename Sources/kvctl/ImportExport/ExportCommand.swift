@@ -11,7 +11,8 @@ struct ExportCommand: AsyncParsableCommand {
         commandName: "export", abstract: "Export keys as files in a directory.",
         discussion: """
             The inverse of import: each file's relative path is its key without the prefix. All \
-            keys are read at one revision. Other files are kept, and symbolic links are followed.
+            keys are read at one revision. Other files are kept, and symbolic links are followed. \
+            Keys that would be written into version-control metadata, such as .git, are skipped.
 
             Key segments that cannot be file names are escaped, and import decodes them:
 
@@ -35,6 +36,9 @@ struct ExportCommand: AsyncParsableCommand {
     @Option(help: "Read at this revision.")
     var rev: Int64 = 0
 
+    @Flag(help: "Also write version-control metadata, such as .git.")
+    var includeVcs: Bool = false
+
     @OptionGroup var subscriber: SubscriberOption
 
     @OptionGroup var globals: GlobalOptions
@@ -43,14 +47,17 @@ struct ExportCommand: AsyncParsableCommand {
         let client = try globals.makeClient()
         let (stagedPairs, revision) = try await subscriber.stagedValues(
             in: .prefix(prefix.rawBytes), revision: rev, client)
-        var staged = Dictionary(uniqueKeysWithValues: stagedPairs.map { ($0.key, $0) })
+        var staged = Dictionary(stagedPairs.map { ($0.key, $0) }) { $1 }
         let source = try await Source(prefix.rawBytes, client, revision: revision, staged: staged)
-        var writer = try FolderWriter(folder.rawBytes)
+        var writer = try FolderWriter(folder.rawBytes, includesVersionControl: includeVcs)
         var count = 0
         var failureCount = 0
+        var skipped: [Data] = []
         func write(_ kv: Etcd.KeyValue, _ path: [[UInt8]]) {
             do {
-                try writer.write([UInt8](kv.value), to: path)
+                guard try writer.write([UInt8](kv.value), to: path) else {
+                    return skipped.append(kv.key)
+                }
                 count += 1
             } catch {
                 failureCount += 1
@@ -71,10 +78,21 @@ struct ExportCommand: AsyncParsableCommand {
             write(kv)
         }
         progress.finish()
+        if let first = skipped.first {
+            let more: String = skipped.count > 1 ? " and \(skipped.count - 1) more" : ""
+            Output.note(
+                """
+                kvctl: skipped version-control metadata: \(globals.printer.cell(first))\(more); \
+                --include-vcs includes it
+                """)
+        }
         Output.note("kvctl: exported \(count) keys to \(folder)")
-        if count + failureCount == 0 { await SlashHint.note(for: prefix.rawBytes, client) }
+        if count + failureCount + skipped.count == 0 {
+            await SlashHint.note(for: prefix.rawBytes, client)
+        }
         globals.writeIfJSON([
             ("exported", .integer(Int64(count))), ("failed", .integer(Int64(failureCount))),
+            ("skipped", .integer(Int64(skipped.count))),
         ])
         if failureCount > 0 { throw CommandFailure("\(failureCount) keys failed") }
     }

@@ -21,7 +21,7 @@ struct FileTree {
     private let includesVersionControl: Bool
 
     /// In a worktree or submodule, `.git` is a file.
-    private static let versionControlNames: Set<[UInt8]> = Set(
+    static let versionControlNames: Set<[UInt8]> = Set(
         [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"].map { Array($0.utf8) })
 
     /// Tells one folder from another, whatever links lead there.

@@ -62,17 +62,9 @@ enum FolderPath {
     /// True for the names above, with any number of `%` in front.
     private static func isSpecial(_ name: [UInt8]) -> Bool {
         guard name.first == percent else { return false }
-        var rest = name[...]
-        while rest.first == percent {
-            let bytes = Array(rest)
-            if bytes == ownValue || names.contains(where: { $0.name == bytes })
-                || self.bytes(ofHexName: bytes) != nil
-            {
-                return true
-            }
-            rest.removeFirst()
-        }
-        return false
+        let bytes: [UInt8] = [percent] + name.drop { $0 == percent }
+        return bytes == ownValue || names.contains { $0.name == bytes }
+            || self.bytes(ofHexName: bytes) != nil
     }
 
     private static func hex(_ byte: UInt8) -> [UInt8] { Array(Printer.hexByte(byte).utf8) }

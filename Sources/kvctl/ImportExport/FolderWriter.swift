@@ -9,12 +9,16 @@ struct FolderWriter {
     private let root: [UInt8]
     /// Folders that are there; every key would ask for them again.
     private var folders: Set<[UInt8]> = []
+    /// The number of version-control directories that the root itself is in. Nil if files may be
+    /// written into further ones.
+    private var versionControlDepth: Int?
 
     /// Makes the folder, with those around it.
-    init(_ root: [UInt8]) throws(CommandFailure) {
+    init(_ root: [UInt8], includesVersionControl: Bool = false) throws(CommandFailure) {
         guard !root.isEmpty else {
             throw .usage("the folder is missing; for the present one say .")
         }
+        try FileIO.checkDirectoryName(String(rawBytes: root))
         self.root = root
         var end = root.startIndex
         while end < root.endIndex {
@@ -22,20 +26,53 @@ struct FolderWriter {
             end = next
             try makeFolder(Array(root[..<end]), mayReplaceFile: false)
         }
+        if !includesVersionControl { versionControlDepth = Self.versionControlDepth(of: root) }
     }
 
     /// - Parameter path: the names of the folders and of the file, below the root.
-    mutating func write(_ content: [UInt8], to path: [[UInt8]]) throws(CommandFailure) {
+    /// - Returns: false if the file was skipped as version-control metadata, from which Git and
+    ///   others run commands.
+    @discardableResult
+    mutating func write(_ content: [UInt8], to path: [[UInt8]]) throws(CommandFailure) -> Bool {
+        if versionControlDepth != nil, path.contains(where: Self.isVersionControl) { return false }
         var place = root
         for name in path.dropLast() {
             place = FileTree.join(place, name)
+            guard folders.contains(place) || !leadsIntoVersionControl(place) else { return false }
             try makeFolder(place, mayReplaceFile: true)
         }
         place = FileTree.join(place, path[path.count - 1])
         // The key has others below it, now or in an earlier export.
-        if Self.kind(place) == S_IFDIR { place = FileTree.join(place, FolderPath.ownValue) }
-        guard !Self.holds(place, content) else { return }
-        try FileIO.write(content, to: Self.target(of: place))
+        if Self.kind(place) == S_IFDIR {
+            guard !leadsIntoVersionControl(place) else { return false }
+            place = FileTree.join(place, FolderPath.ownValue)
+        }
+        guard !Self.holds(place, content) else { return true }
+        let name = String(rawBytes: place)
+        if let target = try? FileDestination.regularFile(name), target != name {
+            guard !leadsIntoVersionControl(FileDestination.directory(of: target).rawBytes),
+                !leadsIntoVersionControl(target.rawBytes)
+            else { return false }
+        }
+        try FileIO.write(content, to: name)
+        return true
+    }
+
+    /// A checkout can contain a link into its own metadata.
+    private func leadsIntoVersionControl(_ path: [UInt8]) -> Bool {
+        versionControlDepth.map { Self.versionControlDepth(of: path) > $0 } ?? false
+    }
+
+    private static func versionControlDepth(of path: [UInt8]) -> Int {
+        guard let real = FileIO.withPath(path, { realpath($0, nil) }) else { return 0 }
+        defer { free(real) }
+        return String(rawCString: real).rawBytes.split(separator: FolderPath.slash)
+            .count { isVersionControl(Array($0)) }
+    }
+
+    /// The file system may ignore case.
+    private static func isVersionControl(_ name: [UInt8]) -> Bool {
+        FileTree.versionControlNames.contains(name.map { 0x41...0x5a ~= $0 ? $0 | 0x20 : $0 })
     }
 
     private mutating func makeFolder(
@@ -84,16 +121,5 @@ struct FolderWriter {
             let present = try? FileIO.read(path)
         else { return false }
         return present == content
-    }
-
-    /// Where a link leads, so that it stays one.
-    private static func target(of path: [UInt8]) -> [UInt8] {
-        var status = stat()
-        guard FileIO.withPath(path, { lstat($0, &status) }) == 0,
-            status.st_mode & S_IFMT == S_IFLNK,
-            let target = FileIO.withPath(path, { realpath($0, nil) })
-        else { return path }
-        defer { free(target) }
-        return String(rawCString: target).rawBytes
     }
 }
