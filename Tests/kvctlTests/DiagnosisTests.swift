@@ -1,3 +1,4 @@
+import EtcdWire
 import KVClient
 import Testing
 
@@ -66,6 +67,21 @@ struct DiagnosisTests {
         Fault(.members, "hangs", mendedBy: "sudo systemctl restart martlet") {
             $0.answer = nil
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "no answer")]
+        },
+        Fault(.members, "cut off", mendedBy: "journalctl") {
+            $0.answer?.status.leader = 0
+            $0.answer?.readFailure = "it knows no leader"
+        },
+        Fault(.members, "does not vote yet", mendedBy: "--watch") {
+            $0.answer?.status.isLearner = true
+        },
+        Fault(.members, "waits to bootstrap", mendedBy: "journalctl") {
+            $0.answer = nil
+            $0.closedClientURLs = [ClosedPort(url: "", cause: "waiting", obstacle: .starting)]
+        },
+        Fault(.members, "fails the handshake", mendedBy: "--cacert") {
+            $0.answer = nil
+            $0.closedClientURLs = [ClosedPort(url: "", cause: "closed", obstacle: .handshake)]
         },
         Fault(.ports, "peer port closed", mendedBy: "kvctl member update 2 --peer-urls=") {
             $0.closedPeerURLs = [ClosedPort(url: "http://10.0.0.2:2380", cause: "refused")]
@@ -157,6 +173,53 @@ struct DiagnosisTests {
         cluster = ClusterState()
         cluster.strayEndpoints = [ClosedPort(url: "http://10.0.0.9:2379", cause: "refused")]
         #expect(wrong(cluster)[0].remedies == [Remedy(Diagnosis.startCommand, on: "10.0.0.9")])
+    }
+
+    @Test("a member that is cut off is no spare")
+    func spare() {
+        var cluster = Self.healthy
+        cluster.members[2].answer?.readFailure = "it knows no leader"
+        #expect(Diagnosis(cluster: cluster).findings[0].text.contains("none of these may fail"))
+    }
+
+    /// The members at these positions of `healthy`, as a cluster of their own.
+    private func side(_ id: UInt64, _ positions: [Int], revision: Int64) throws -> ObservedCluster {
+        let members = Self.healthy.members
+        return ObservedCluster(
+            id: id, members: members.map(\.member),
+            responders: try positions.map {
+                var answer = try #require(members[$0].answer)
+                answer.status.header.revision = revision
+                return (try Endpoint(members[$0].member.clientUrls[0]), answer)
+            })
+    }
+
+    @Test(
+        "a quorum or a fence decides between two clusters, and a revision does not",
+        arguments: [true, false])
+    func twoClusters(isRestoredServing: Bool) throws {
+        let live = try side(0xa, [0, 1], revision: 5)
+        var restored = try side(0xb, [2], revision: 1_000_000_005)
+        if !isRestoredServing { restored.responders[0].answer.readFailure = "no leader" }
+        for (own, other) in [(live, restored), (restored, live)] {
+            #expect(ObservedCluster.preferred(of: [own, other])?.id == live.id)
+            var cluster = Self.healthy
+            (cluster.examined, cluster.relatedClusters) = (own, [other])
+            let found = wrong(cluster)
+            #expect(
+                found.count == 1 && found[0].text.contains("keep cluster a, which has a quorum"))
+            let stops = found[0].remedies.filter { $0.command.contains("systemctl") }
+            #expect(stops.map(\.host) == ["10.0.0.3", "10.0.0.1", "10.0.0.2"])
+            #expect(stops.allSatisfy { $0.condition.contains("clients lose every write") })
+            #expect(stops.dropFirst().allSatisfy { $0.condition.hasPrefix("only if") })
+        }
+        restored.responders[0].answer.report.unfencedMembers = [
+            .init(name: "n1", peerURL: "http://10.0.0.1:2380", reason: "unreachable")
+        ]
+        #expect(ObservedCluster.preferred(of: [live, restored])?.id == restored.id)
+        var cluster = Self.healthy
+        (cluster.examined, cluster.relatedClusters) = (live, [restored])
+        #expect(wrong(cluster).map { $0.text.hasPrefix("is superseded") } == [true, true, true])
     }
 
     @Test("what etcd and members of the first release don't tell is unknown, and no fault")

@@ -26,12 +26,17 @@ struct EndpointCommand: AsyncParsableCommand {
     struct Health: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Check that each server can reach a leader with a quorum.",
-            discussion:
-                "Exits with 1 if a server is unhealthy or the servers belong to different clusters."
-        )
+            discussion: """
+                Exits with 1 if a server is unhealthy, an alarm is active, or the servers belong to \
+                different clusters. With --cluster, it also fails if a voter has never started or \
+                does not vote yet.
+                """)
 
         @Option(help: "Retry for up to this duration until all servers are healthy.")
         var wait: DurationText?
+
+        @Flag(help: "Pass despite active alarms, as during a rolling restart to raise the quota.")
+        var ignoreAlarms: Bool = false
 
         @OptionGroup var targets: Targets
         @OptionGroup var globals: GlobalOptions
@@ -40,8 +45,10 @@ struct EndpointCommand: AsyncParsableCommand {
 
         func run() async throws {
             let deadline = ContinuousClock.now + (wait?.duration ?? .zero)
+            let probe = HealthProbe(globals: globals, ignoresAlarms: ignoreAlarms)
             while true {
-                let checks = EndpointHealth.requiringOneCluster(try await check(until: deadline))
+                let checks = EndpointHealth.requiringOneCluster(
+                    try await targets.cluster ? probe.checkMembers() : probe.checkEndpoints())
                 let isHealthy = checks.allSatisfy(\.isHealthy)
                 if !isHealthy, ContinuousClock.now + Self.pauseBetweenTries < deadline {
                     try await Task.sleep(for: Self.pauseBetweenTries)
@@ -53,40 +60,6 @@ struct EndpointCommand: AsyncParsableCommand {
                     Output.complain(error.description)
                 }
                 throw CommandFailure("unhealthy cluster")
-            }
-        }
-
-        /// Asks all at once.
-        private func check(until deadline: ContinuousClock.Instant) async throws -> [EndpointHealth]
-        {
-            let client: KVClient
-            do throws(KVClientError) {
-                client = try await targets.client(globals)
-            } catch {
-                guard targets.cluster, error.kind != .invalidEndpoint else { throw error }
-                let endpoint = try globals.connection.endpointList()[0]
-                return [EndpointHealth(endpoint: endpoint, result: .failure(error))]
-            }
-            return await withTaskGroup(of: (Int, EndpointHealth).self) { group in
-                for index in client.endpoints.indices {
-                    group.addTask {
-                        let result: Result<Duration, KVClientError>
-                        do throws(KVClientError) {
-                            result = .success(try await client.checkHealth(at: index))
-                        } catch {
-                            result = .failure(error)
-                        }
-                        let endpoint = client.endpoints[index]
-                        var check = EndpointHealth(endpoint: endpoint, result: result)
-                        if check.isHealthy, client.endpoints.count > 1 {
-                            check.clusterID = try? await client.status(at: index).header.clusterID
-                        }
-                        return (index, check)
-                    }
-                }
-                var checks: [(Int, EndpointHealth)] = []
-                for await check in group { checks.append(check) }
-                return checks.sorted { $0.0 < $1.0 }.map(\.1)
             }
         }
     }

@@ -39,6 +39,9 @@ struct MemberCommand: AsyncParsableCommand {
                 The member becomes a voter automatically once it has caught up. A learner does not \
                 vote until it is promoted.
 
+                The settings are printed as variables on stdout, as by etcdctl, and for a \
+                configuration file on stderr. A member with --config-file ignores variables.
+
                   kvctl member add n4 --peer-urls=http://10.0.0.4:2380
                 """)
 
@@ -60,6 +63,7 @@ struct MemberCommand: AsyncParsableCommand {
             let response = try await globals.makeClient()
                 .memberAdd(peerURLs: SettingText.list(peerURLs), isLearner: learner)
             Output.write(globals.printer.added(response, name: name))
+            Output.note(lines: JoinSettings(response, name: name).configurationFileAdvice)
         }
     }
 

@@ -54,8 +54,9 @@ extension MemberCommand {
             Output.write(globals.printer.added(added, name: name))
             if globals.writeOut != .json {
                 let words = replacement.startCommand(added).map(\.shellQuoted)
-                Output.write("\n" + words.joined(separator: " ") + "\n")
+                Output.write(TerminalLines.bytes(["", words.joined(separator: " ")]))
             }
+            Output.note(lines: JoinSettings(added, name: name).configurationFileAdvice)
             try await NewMemberWait(name: name, member: added.member, globals: globals).run(client)
             Output.note(
                 added.member.isLearner
@@ -100,12 +101,13 @@ extension MemberCommand {
                 return try await client.memberList()
             } catch {
                 guard error.kind != .invalidEndpoint else { throw error }
-                throw CommandFailure(
+                throw CommandFailure(lines: [
+                    "\(error)",
                     """
-                    \(error)
                     Nothing was changed: only a majority that runs can replace a member. If it is lost for \
                     good, make a new cluster of what is left: kvctl snapshot restore --help
-                    """)
+                    """,
+                ])
             }
         }
 
@@ -174,6 +176,10 @@ struct MemberReplacement {
             + peerURLs.joined(separator: ",")
     }
 
+    private func resumable(_ text: String, status: Int32 = ExitStatus.failure) -> CommandFailure {
+        CommandFailure(lines: [text, "Resume with: \(resumeCommand)"], status: status)
+    }
+
     /// Between the two changes only this process knows the peer URLs, so signals wait for both.
     func run() async throws -> Etcd.MemberAddResponse {
         Output.note("if this is interrupted, resume with: \(resumeCommand)")
@@ -196,11 +202,9 @@ struct MemberReplacement {
             throw CommandFailure(
                 "\(old.name) (\(id)) can't be removed, nothing was changed: \(failure)")
         }
-        throw CommandFailure(
-            """
-            \(old.name) (\(id)) may have been removed, or may yet be: \(failure.cause)
-            Resume with: \(resumeCommand)
-            """, status: ExitStatus.outcomeUnknown)
+        throw resumable(
+            "\(old.name) (\(id)) may have been removed, or may yet be: \(failure.cause)",
+            status: ExitStatus.outcomeUnknown)
     }
 
     func addNew() async throws -> Etcd.MemberAddResponse {
@@ -220,26 +224,17 @@ struct MemberReplacement {
                 continue
             }
             guard failure.kind == .outcomeUnknown else {
-                throw CommandFailure(
-                    """
-                    \(old.name) was removed, and the new one can't be added: \(failure)
-                    Resume with: \(resumeCommand)
-                    """)
+                throw resumable(
+                    "\(old.name) was removed, and the new one can't be added: \(failure)")
             }
-            throw CommandFailure(
-                """
-                \(old.name) was removed, and the new one may have been added: \(failure.cause)
-                Resume with: \(resumeCommand)
-                """, status: ExitStatus.outcomeUnknown)
+            throw resumable(
+                "\(old.name) was removed, and the new one may have been added: \(failure.cause)",
+                status: ExitStatus.outcomeUnknown)
         }
     }
 
     /// What starts the new member where the old one was.
     func startCommand(_ added: Etcd.MemberAddResponse) -> [String] {
-        let cluster = added.members.flatMap { member in
-            let name = member.id == added.member.id ? old.name : member.name
-            return member.peerUrls.map { "\(name)=\($0)" }
-        }
         let urls = peerURLs.joined(separator: ",")
         // On another machine clients reach it elsewhere, too.
         let scheme = old.clientUrls.contains { $0.hasPrefix("https://") } ? "https" : "http"
@@ -249,7 +244,7 @@ struct MemberReplacement {
         return [
             "kvserver", "--name", old.name, "--data-dir", "EMPTY_DIRECTORY",
             "--listen-client-urls", clientURLs, "--listen-peer-urls", urls,
-            "--initial-cluster", cluster.joined(separator: ","),
+            "--initial-cluster", JoinSettings(added, name: old.name).initialCluster,
             "--initial-cluster-state", "existing",
         ]
     }

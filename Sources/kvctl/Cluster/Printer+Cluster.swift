@@ -7,7 +7,9 @@ extension Printer {
         switch format {
         case .simple:
             var text = TextBuilder()
-            for member in response.members { text.line(Self.row(member).joined(separator: ", ")) }
+            for member in response.members {
+                text.line(Array(Self.row(member).joined(separator: ", ").utf8))
+            }
             return text.bytes
         case .table:
             var table = Table([
@@ -26,20 +28,12 @@ extension Printer {
 
     /// As etcdctl has them, which leaves out a member that is none.
     func alarms(_ response: Etcd.AlarmResponse) -> [UInt8] {
-        func name(_ kind: Etcdserverpb_AlarmType) -> String {
-            switch kind {
-            case .none: "NONE"
-            case .nospace: "NOSPACE"
-            case .corrupt: "CORRUPT"
-            case .UNRECOGNIZED(let number): "\(number)"
-            }
-        }
         switch format {
         case .simple, .table:
             var text = TextBuilder()
             for alarm in response.alarms {
                 let member = alarm.memberID == 0 ? "" : "memberID:\(alarm.memberID) "
-                text.line("\(member)alarm:\(name(alarm.alarm)) ")
+                text.line("\(member)alarm:\(alarm.alarm.name) ")
             }
             return text.bytes
         case .json:
@@ -73,19 +67,10 @@ extension Printer {
                     $0.add("members", .array(response.members.map(Self.json)))
                 }.json)
         }
-        let cluster = response.members.flatMap { member in
-            let name = member.id == response.member.id ? name : member.name
-            return member.peerUrls.map { "\(name)=\($0)" }
-        }
         var text = TextBuilder()
-        text.line(
-            Self.sentence(response.header, id: response.member.id, how: "added to") + "\n")
-        text.line("ETCD_NAME=\"\(name)\"")
-        text.line("ETCD_INITIAL_CLUSTER=\"\(cluster.joined(separator: ","))\"")
-        text.line(
-            "ETCD_INITIAL_ADVERTISE_PEER_URLS=\""
-                + "\(response.member.peerUrls.joined(separator: ","))\"")
-        text.line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
+        text.line(Self.sentence(response.header, id: response.member.id, how: "added to"))
+        text.line("")
+        for line in JoinSettings(response, name: name).variables { text.line(line) }
         return text.bytes
     }
 

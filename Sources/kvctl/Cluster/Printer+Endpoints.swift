@@ -4,7 +4,8 @@ import Settings
 
 /// How the check of one endpoint went.
 struct EndpointHealth {
-    let endpoint: Endpoint
+    /// The client URL, or the peer URL of a member that has none yet.
+    let name: String
     let result: Result<Duration, KVClientError>
     /// Known for a healthy endpoint among several.
     var clusterID: UInt64?
@@ -16,11 +17,11 @@ struct EndpointHealth {
         return checks.map { check in
             guard let id = check.clusterID else { return check }
             let error = KVClientError(
-                .refused(.failedPrecondition), endpoint: check.endpoint.description,
+                .refused(.failedPrecondition), endpoint: check.name,
                 cause:
                     "the endpoints belong to different clusters, this one to \(String(id, radix: 16))",
                 remedy: "check --endpoints, and run kvctl doctor on each")
-            return EndpointHealth(endpoint: check.endpoint, result: .failure(error))
+            return EndpointHealth(name: check.name, result: .failure(error))
         }
     }
 
@@ -29,6 +30,12 @@ struct EndpointHealth {
         case .success: true
         case .failure: false
         }
+    }
+}
+
+extension EndpointHealth {
+    init(endpoint: Endpoint, result: Result<Duration, KVClientError>) {
+        self.init(name: endpoint.description, result: result)
     }
 }
 
@@ -41,9 +48,9 @@ extension Printer {
                 switch check.result {
                 case .success(let took):
                     text.line(
-                        "\(check.endpoint) is healthy: "
+                        "\(check.name) is healthy: "
                             + "successfully committed proposal: took = \(Self.goText(took))")
-                case .failure: text.line("\(check.endpoint) is unhealthy")
+                case .failure: text.line("\(check.name) is unhealthy")
                 }
             }
             return text.bytes
@@ -52,9 +59,9 @@ extension Printer {
             for check in checks {
                 switch check.result {
                 case .success(let took):
-                    table.add([check.endpoint.description, "true", Self.goText(took), ""])
+                    table.add([check.name, "true", Self.goText(took), ""])
                 case .failure(let error):
-                    table.add([check.endpoint.description, "false", "", error.cause])
+                    table.add([check.name, "false", "", error.cause])
                 }
             }
             return Array(table.text.utf8)
@@ -66,12 +73,12 @@ extension Printer {
         switch check.result {
         case .success(let took):
             .object([
-                ("endpoint", .string(check.endpoint.description)), ("health", .bool(true)),
+                ("endpoint", .string(check.name)), ("health", .bool(true)),
                 ("took", .string(goText(took))),
             ])
         case .failure(let error):
             .object([
-                ("endpoint", .string(check.endpoint.description)), ("health", .bool(false)),
+                ("endpoint", .string(check.name)), ("health", .bool(false)),
                 ("error", .string(error.description)),
             ])
         }
@@ -83,7 +90,7 @@ extension Printer {
         case .simple:
             var text = TextBuilder()
             for (endpoint, status) in answers {
-                text.line(statusRow(endpoint, status).joined(separator: ", "))
+                text.line(Array(statusRow(endpoint, status).joined(separator: ", ").utf8))
             }
             return text.bytes
         case .table:

@@ -1,7 +1,6 @@
 import EtcdMessages
 import Glibc
 import KVClient
-import KVCore
 import NIOCore
 import NIOPosix
 import Settings
@@ -13,13 +12,14 @@ import Settings
 struct ClusterExaminer: Sendable {
     /// How long a connection and an answer may take: members that are down are what this is for.
     private static let longestWait = Duration.seconds(2)
+    private static let probeWait = TimeAmount.seconds(1)
     /// How long a member may take to apply what others had committed before it was asked.
     private static let catchUpWait = Duration.seconds(1)
     private static let catchUpPause = Duration.milliseconds(50)
     /// Looks at a member's clock, of which the quickest counts.
     private static let clockReadings = 3
 
-    private typealias Answers = [(endpoint: Endpoint, result: Result<Said, KVClientError>)]
+    private typealias Answers = [(endpoint: Endpoint, result: Result<Said, ClosedPort>)]
 
     /// What an endpoint says.
     private struct Said: Sendable {
@@ -29,9 +29,6 @@ struct ClusterExaminer: Sendable {
         var committed: UInt64
 
         var clusterID: UInt64 { answer.status.header.clusterID }
-        var progress: (Int64, UInt64) {
-            (answer.status.header.revision, answer.status.raftAppliedIndex)
-        }
     }
 
     let endpoints: [Endpoint]
@@ -51,14 +48,21 @@ struct ClusterExaminer: Sendable {
 
     func examine() async -> ClusterState {
         var answers = await ask(endpoints)
-        let members = Self.members(answers)
+        let examined: ObservedCluster? = ObservedCluster.preferred(of: Self.clusters(answers))
+        let members: [Etcd.Member] = examined?.members ?? []
         var known = Set(answers.map { Self.place($0.endpoint) })
         let others = members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }
             .filter { known.insert(Self.place($0)).inserted }
         async let peerPorts = dial(members.flatMap(\.peerUrls))
         answers += await ask(others)
         await waitUntilApplied(&answers)
-        return Self.state(members, answers, closedPeerURLs: await peerPorts, given: endpoints)
+        var state = Self.state(members, answers, closedPeerURLs: await peerPorts, given: endpoints)
+        let clusters: [ObservedCluster] = Self.clusters(answers)
+        if let own = clusters.first(where: { $0.id == examined?.id }) {
+            state.examined = own
+            state.relatedClusters = clusters.filter { $0.id != own.id && $0.overlaps(own) }
+        }
+        return state
     }
 
     private static func place(_ endpoint: Endpoint) -> String {
@@ -68,11 +72,11 @@ struct ClusterExaminer: Sendable {
     // MARK: - Questions
 
     private func ask(_ endpoints: [Endpoint]) async -> Answers {
-        await withTaskGroup(of: (Int, Result<Said, KVClientError>).self) { group in
+        await withTaskGroup(of: (Int, Result<Said, ClosedPort>).self) { group in
             for (index, endpoint) in endpoints.enumerated() {
                 group.addTask { (index, await ask(endpoint)) }
             }
-            var results: [(Int, Result<Said, KVClientError>)] = []
+            var results: [(Int, Result<Said, ClosedPort>)] = []
             for await result in group { results.append(result) }
             return results.sorted { $0.0 < $1.0 }.map { (endpoints[$0.0], $0.1) }
         }
@@ -86,16 +90,44 @@ struct ClusterExaminer: Sendable {
             eventLoops: eventLoops)
     }
 
-    private func ask(_ endpoint: Endpoint) async -> Result<Said, KVClientError> {
+    private func ask(_ endpoint: Endpoint) async -> Result<Said, ClosedPort> {
         let client = client(endpoint)
-        let result: Result<Said, KVClientError>
+        let result: Result<Said, ClosedPort>
+        let started = ContinuousClock.now
         do throws(KVClientError) {
             result = .success(try await ask(client))
         } catch {
-            result = .failure(error)
+            result = .failure(await explain(error, at: endpoint, after: .now - started))
         }
         await client.shutdown()
         return result
+    }
+
+    /// Finds out whether a process runs behind an endpoint that has failed.
+    private func explain(_ error: KVClientError, at endpoint: Endpoint, after took: Duration) async
+        -> ClosedPort
+    {
+        func port(_ obstacle: ClosedPort.Obstacle, _ cause: String = error.cause) -> ClosedPort {
+            ClosedPort(url: endpoint.description, cause: cause, obstacle: obstacle)
+        }
+        if Self.isLoginFailure(error) { return port(.login) }
+        // A plain server may wait in silence for the rest of what it takes a TLS hello for.
+        let isSecure: Bool = endpoint.isSecure ?? (tls != KVClientTLS())
+        let hasTimedOut: Bool = took >= min(dialTimeout, callTimeout) * 0.9
+        guard error.kind == .unreachable, isSecure || !hasTimedOut else { return port(.silence) }
+        let outcome = await ReadinessProbe.run(endpoint, limit: Self.probeWait, on: eventLoops)
+        return switch outcome {
+        case .noConnection: port(.noConnection)
+        case .silent: port(.silence)
+        case .open: port(.handshake)
+        case .starting(let reason): port(.starting, reason)
+        }
+    }
+
+    private static func isLoginFailure(_ error: KVClientError) -> Bool {
+        // etcd rejects a missing user and a wrong password as invalid arguments.
+        [.refused(.unauthenticated), .refused(.permissionDenied), .refused(.invalidArgument)]
+            .contains(error.kind)
     }
 
     private func ask(_ client: KVClient) async throws(KVClientError) -> Said {
@@ -122,6 +154,7 @@ struct ClusterExaminer: Sendable {
             do throws(KVClientError) {
                 _ = try await client.checkHealth(at: 0)
             } catch {
+                guard !Self.isLoginFailure(error) else { throw error }
                 answer.readFailure = error.cause
             }
         }
@@ -200,20 +233,31 @@ struct ClusterExaminer: Sendable {
 
     // MARK: - Who is who
 
-    /// The members as the one lists them that has applied most. A restored cluster's log is shorter
-    /// than its source's, but its revision is higher.
-    private static func members(_ answers: Answers) -> [Etcd.Member] {
-        let newest =
-            answers.compactMap { try? $0.result.get() }.filter { !$0.members.isEmpty }
-            .max { $0.progress < $1.progress }
-        if let newest { return newest.members }
-        // Nobody lists them: those that answer are known by that.
-        return answers.compactMap { endpoint, result in
-            guard case .success(let said) = result else { return nil }
-            var member = Etcd.Member()
-            member.id = said.answer.status.header.memberID
-            member.clientUrls = [endpoint.description]
-            return member
+    /// The responses by cluster, in the order of the endpoints.
+    private static func clusters(_ answers: Answers) -> [ObservedCluster] {
+        var seen: Set<[UInt64]> = []
+        let responses: [(endpoint: Endpoint, said: Said)] = answers.compactMap { endpoint, result in
+            guard case .success(let said) = result,
+                seen.insert([said.clusterID, said.answer.status.header.memberID]).inserted
+            else { return nil }
+            return (endpoint, said)
+        }
+        var ids: Set<UInt64> = []
+        return responses.map(\.said.clusterID).filter { ids.insert($0).inserted }.map { id in
+            let own = responses.filter { $0.said.clusterID == id }
+            let newest: Said? = own.map(\.said).filter { !$0.members.isEmpty }
+                .max { $0.answer.status.raftAppliedIndex < $1.answer.status.raftAppliedIndex }
+            // If nobody lists the members, those that answer are known by that.
+            let members: [Etcd.Member] =
+                newest?.members
+                ?? own.map { endpoint, said in
+                    var member = Etcd.Member()
+                    member.id = said.answer.status.header.memberID
+                    member.clientUrls = [endpoint.description]
+                    return member
+                }
+            return ObservedCluster(
+                id: id, members: members, responders: own.map { ($0.endpoint, $0.said.answer) })
         }
     }
 
@@ -236,12 +280,15 @@ struct ClusterExaminer: Sendable {
                     let answer = answers.first(where: { place($0.endpoint) == place(endpoint) })
                 else { continue }
                 switch answer.result {
-                case .failure(let error):
-                    found.closedClientURLs.append(ClosedPort(url: url, cause: error.cause))
+                case .failure(var port):
+                    port.url = url
+                    found.closedClientURLs.append(port)
                 case .success(let said) where said.answer.status.header.memberID != member.id:
                     let other = String(said.answer.status.header.memberID, radix: 16)
                     found.closedClientURLs.append(
-                        ClosedPort(url: url, cause: "member \(other) answers there"))
+                        ClosedPort(
+                            url: url, cause: "member \(other) answers there", obstacle: .otherMember
+                        ))
                 case .success: break
                 }
             }
@@ -250,36 +297,14 @@ struct ClusterExaminer: Sendable {
         let listed = Set(members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }.map(place))
         for (endpoint, result) in answers.prefix(given.count) {
             switch result {
-            case .failure(let error) where !listed.contains(place(endpoint)):
-                state.strayEndpoints.append(
-                    ClosedPort(url: endpoint.description, cause: error.cause))
+            case .failure(let port) where !listed.contains(place(endpoint)):
+                state.strayEndpoints.append(port)
             case .success(let said) where !ids.contains(said.answer.status.header.memberID):
                 state.strayEndpoints.append(
                     ClosedPort(url: endpoint.description, cause: "another cluster answers there"))
             case .failure, .success: break
             }
         }
-        state.relatedClusters = relatedClusters(of: state, answers)
         return state
-    }
-
-    private static func relatedClusters(
-        of state: ClusterState, _ answers: Answers
-    ) -> [RelatedCluster] {
-        guard let own = state.members.compactMap({ $0.answer?.status.header }).first else {
-            return []
-        }
-        let lowestRestored: Int64 = Store.revision(restoredFrom: 0, at: 0)
-        let peerURLs: Set<String> = Set(state.members.flatMap(\.member.peerUrls))
-        return answers.compactMap { endpoint, result in
-            guard case .success(let said) = result, said.clusterID != own.clusterID,
-                max(own.revision, said.answer.status.header.revision) >= lowestRestored,
-                !peerURLs.isDisjoint(with: said.members.flatMap(\.peerUrls))
-            else { return nil }
-            return RelatedCluster(
-                id: said.clusterID, url: endpoint.description,
-                revision: said.answer.status.header.revision,
-                isFenced: said.answer.fenceNotice != nil)
-        }
     }
 }

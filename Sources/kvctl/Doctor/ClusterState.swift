@@ -8,16 +8,10 @@ struct ClusterState: Sendable {
     var members: [MemberState] = []
     /// Given endpoints that don't answer and belong to no member, or to another cluster.
     var strayEndpoints: [ClosedPort] = []
-    var relatedClusters: [RelatedCluster] = []
-}
-
-/// Another cluster that has a member at the same peer URL: one was restored from the other.
-struct RelatedCluster: Sendable {
-    var id: UInt64
-    /// The client URL at which one of its members responded.
-    var url: String
-    var revision: Int64
-    var isFenced: Bool
+    /// The cluster that `members` belong to.
+    var examined: ObservedCluster?
+    /// Other clusters that have a member at one of its peer URLs.
+    var relatedClusters: [ObservedCluster] = []
 }
 
 /// A member, and what it says if it answers.
@@ -31,9 +25,22 @@ struct MemberState: Sendable {
 }
 
 /// An address that can't be reached.
-struct ClosedPort: Equatable, Sendable {
+struct ClosedPort: Equatable, Error {
+    /// How far a request got, in that order.
+    enum Obstacle: Comparable {
+        case noConnection
+        /// The connection or the request timed out.
+        case silence
+        /// The port is open, but TLS or HTTP/2 fails.
+        case handshake
+        case starting
+        case login
+        case otherMember
+    }
+
     var url: String
     var cause: String
+    var obstacle: Obstacle = .noConnection
 }
 
 /// What a member says.

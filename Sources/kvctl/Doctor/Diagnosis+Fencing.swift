@@ -1,28 +1,31 @@
+import ClientCommand
 import EtcdWire
 import KVClient
 import Replica
 import Settings
 
-/// A restored cluster beside what is left of its source.
+/// Two clusters that claim the same members. Only a fence shows which one the operator wants, so
+/// all other advice states its condition and the writes that it discards.
 extension Diagnosis {
-    /// Whether the examined cluster was replaced by a restored one. Its members must then be
+    /// Whether a restore with `--fence` has replaced the examined cluster. Its members must then be
     /// neither started nor replaced, so the other checks have no useful advice.
-    var isSuperseded: Bool { successor != nil || present.contains { $0.answer.fenceNotice != nil } }
+    var isSuperseded: Bool {
+        fencingSuccessor != nil || present.contains { $0.answer.status.fenceNotice != nil }
+    }
 
-    /// A restore raises the revision, so the cluster with the higher one is the restored one.
-    private var successor: RelatedCluster? {
-        let revision: Int64 = present.map(\.answer.status.header.revision).max() ?? 0
-        return cluster.relatedClusters.first { $0.revision > revision }
+    private var fencingSuccessor: ObservedCluster? {
+        cluster.examined.flatMap { own in cluster.relatedClusters.first { $0.fences(own) } }
     }
 
     var superseded: [Finding] {
+        let successor = fencingSuccessor ?? cluster.relatedClusters.first { !$0.isFenced }
         let doctor: [Remedy] =
             successor.map { [Remedy("kvctl doctor --endpoints \($0.url)")] } ?? []
         let cause: String =
-            successor.map { "cluster \(String($0.id, radix: 16)) at \($0.url), which was restored" }
+            successor.map { "\(Self.name($0)) at \($0.url), which was restored" }
             ?? "a restored cluster"
         return present.map { member, answer in
-            if let notice = answer.fenceNotice {
+            if let notice = answer.status.fenceNotice {
                 return Finding(
                     check: .fencing, verdict: .wrong, member: member.name, text: notice,
                     remedies: doctor)
@@ -34,23 +37,64 @@ extension Diagnosis {
         }
     }
 
-    /// What a restored cluster has yet to fence, or did not fence at all.
+    /// Clusters beside the examined one that no fence separates from it. While there is one,
+    /// starting or replacing members could destroy the data of either.
+    var splits: [Finding] {
+        guard let own = cluster.examined else { return [] }
+        return cluster.relatedClusters.filter { !$0.isFenced && !own.fences($0) }
+            .map { Self.split(own, $0) }
+    }
+
+    private static func split(_ own: ObservedCluster, _ other: ObservedCluster) -> Finding {
+        let isOwnFirst: Bool = ObservedCluster.preferred(of: [own, other])?.id == own.id
+        let (first, second) = isOwnFirst ? (own, other) : (other, own)
+        let hasWinner: Bool = first.hasQuorum && !second.hasQuorum
+        let verdict: String =
+            hasWinner
+            ? "keep \(name(first)), which has a quorum, unless it was meant to be replaced"
+            : "neither a quorum nor a fence decides between them, so choose one"
+        let backups: [Remedy] = [first, second].map {
+            Remedy(
+                "kvctl snapshot save \(String($0.id, radix: 16)).snap --allow-fenced --endpoints \($0.url)",
+                if: "first, to keep the writes of \(name($0))")
+        }
+        func stop(_ loser: ObservedCluster, if condition: String) -> [Remedy] {
+            let loss = "clients lose every write that only \(name(loser)) has acknowledged"
+            return loser.hosts.map { Remedy(disableCommand, on: $0, if: "\(condition); \(loss)") }
+        }
+        return Finding(
+            check: .fencing, verdict: .wrong,
+            text: """
+                two clusters claim the same members, and each may have writes that the other \
+                lacks: \(summary(first)); \(summary(second)); \(verdict)
+                """,
+            remedies: backups + stop(second, if: "to keep \(name(first))")
+                + stop(
+                    first,
+                    if: hasWinner
+                        ? "only if \(name(second)) was restored to replace it"
+                        : "to keep \(name(second)) instead"))
+    }
+
+    private static func name(_ cluster: ObservedCluster) -> String {
+        "cluster \(String(cluster.id, radix: 16))"
+    }
+
+    private static func summary(_ cluster: ObservedCluster) -> String {
+        """
+        \(name(cluster)) at \(cluster.url) \(cluster.isServing ? "serves" : "rejects requests") \
+        with \(cluster.respondingVoterCount) of \(cluster.voterCount) voters
+        """
+    }
+
+    /// What a restored cluster has yet to fence.
     var fencing: [Finding] {
         var seen: Set<String> = []
-        let unconfirmed: [Finding] = present.flatMap { member, answer in
+        return present.flatMap { member, answer in
             answer.report.unfencedMembers.filter { seen.insert($0.peerURL).inserted }.map {
                 unconfirmedFence(of: $0, by: member, directory: answer.report.dataDirectory)
             }
         }
-        let serving: [Finding] = cluster.relatedClusters.filter { !$0.isFenced }.map {
-            Finding(
-                check: .fencing, verdict: .wrong,
-                text: """
-                    the older cluster \(String($0.id, radix: 16)) still runs at \($0.url), and \
-                    writes to it are stranded
-                    """, remedies: [Self.retirement(on: (try? ServerAddress($0.url))?.host)])
-        }
-        return unconfirmed + serving
     }
 
     private func unconfirmedFence(
@@ -71,11 +115,14 @@ extension Diagnosis {
             ])
     }
 
-    private static func retirement(on host: String?) -> Remedy {
-        Remedy("sudo systemctl disable --now martlet", on: host)
-    }
-}
+    private static let disableCommand: String = "sudo systemctl disable --now martlet"
 
-extension MemberAnswer {
-    var fenceNotice: String? { status.errors.first { $0.contains(Fence.noticePrefix) } }
+    private static func retirement(on host: String?) -> Remedy {
+        Remedy(
+            disableCommand, on: host,
+            if: """
+                the restored cluster is to replace its source; clients lose the writes that the \
+                source acknowledged after the restored state
+                """)
+    }
 }

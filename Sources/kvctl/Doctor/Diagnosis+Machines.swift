@@ -68,6 +68,15 @@ extension Diagnosis {
                     Remedy("sudo systemctl stop martlet", on: member.host),
                     Remedy("kvctl member replace \(member.name.shellQuoted)", if: "it is stopped"),
                 ]
+            } else {
+                finding.text = "CORRUPT: two members differ, and no majority shows which is right"
+                finding.remedies = [
+                    Remedy(
+                        "kvctl member resync NAME",
+                        if:
+                            "no further member can start, and the trusted one leads; NAME's data is lost"
+                    )
+                ]
             }
         case .nospace:
             finding.text = "NOSPACE: writes that need space are refused"

@@ -10,6 +10,7 @@ struct Diagnosis {
     var findings: [Finding] {
         guard !cluster.members.isEmpty else { return [nobodyAnswers] }
         guard !isSuperseded else { return superseded }
+        guard splits.isEmpty else { return restore + splits }
         return Finding.Check.allCases.flatMap(findings)
     }
 
@@ -35,17 +36,6 @@ struct Diagnosis {
 
     // MARK: - Who is there
 
-    private var nobodyAnswers: Finding {
-        let causes = cluster.strayEndpoints.map { "\($0.url): \($0.cause)" }
-        let hosts = cluster.strayEndpoints.compactMap { (try? ServerAddress($0.url))?.host }
-        var known: Set<String> = []
-        return Finding(
-            check: .quorum, verdict: .wrong,
-            text: "no endpoint answers (\(causes.joined(separator: "; ")))",
-            remedies: hosts.filter { known.insert($0).inserted }
-                .map { Remedy(Self.startCommand, on: $0) })
-    }
-
     private var quorum: Finding {
         let voters = cluster.members.filter { !$0.member.isLearner }
         let needed = voters.count / 2 + 1
@@ -53,7 +43,10 @@ struct Diagnosis {
         let count = "\(present.count) of \(voters.count) voters answer"
         if isServing {
             let leader = cluster.members.first { $0.isLeader }.map { ", \($0.name) leads" } ?? ""
-            let spare = max(present.count - needed, 0)
+            let healthy: Int = present.count {
+                $0.answer?.readFailure == nil && $0.answer?.status.isLearner == false
+            }
+            let spare = max(healthy - needed, 0)
             return Finding(
                 check: .quorum, verdict: .ok,
                 text: "\(count)\(leader); \(spare == 0 ? "none" : "\(spare)") of these may fail")
@@ -62,10 +55,12 @@ struct Diagnosis {
             return Finding(
                 check: .quorum, verdict: .wrong,
                 text: "\(count), and \(needed) are needed: nothing can be written",
-                remedies: voters.filter { $0.answer == nil }.map {
-                    Remedy(Self.startCommand, on: $0.host)
-                } + [
-                    Remedy("kvctl snapshot restore --help", if: "a majority of the disks is lost")
+                remedies: voters.filter { $0.answer == nil }.flatMap(revival) + [
+                    Remedy(
+                        "kvctl snapshot restore --help",
+                        if:
+                            "a majority of the disks is lost; writes that its source lacks are lost too"
+                    )
                 ])
         }
         let causes = Set(present.compactMap { $0.answer?.readFailure }).sorted()
@@ -76,47 +71,11 @@ struct Diagnosis {
                 another, or are electing a leader right now
                 """,
             remedies: [Remedy("kvctl doctor --watch", if: "it has just begun")]
-                + present.map { Remedy("journalctl -u martlet -n 50", on: $0.host) })
-    }
-
-    private var members: [Finding] {
-        var wrong: [Finding] = []
-        for member in cluster.members where member.answer == nil {
-            wrong.append(absence(of: member))
-        }
-        return wrong.isEmpty ? [ok(.members, "all answer")] : wrong
-    }
-
-    private func absence(of member: MemberState) -> Finding {
-        let id = String(member.member.id, radix: 16)
-        guard !member.member.clientUrls.isEmpty else {
-            return Finding(
-                check: .members, verdict: .wrong, member: member.name,
-                text: "has never started, or not told yet where clients reach it",
-                remedies: [
-                    Remedy(Self.startCommand, on: member.host),
-                    Remedy("kvctl member remove \(id)", if: "it was added by mistake"),
-                ])
-        }
-        let causes = member.closedClientURLs.map { "\($0.url): \($0.cause)" }
-        // A process that hangs still has its ports.
-        let isGone = !member.closedPeerURLs.isEmpty
-        let hint = isGone ? "" : "; its peer port is open, so it hangs, or a firewall is between"
-        var remedies = [Remedy(isGone ? Self.startCommand : Self.restartCommand, on: member.host)]
-        // Only a majority can replace a member.
-        if isServing {
-            remedies.append(
-                Remedy(
-                    "kvctl member replace \(member.name.shellQuoted)",
-                    if: "its disk or machine is lost"))
-        }
-        return Finding(
-            check: .members, verdict: .wrong, member: member.name,
-            text: "doesn't answer (\(causes.joined(separator: "; ")))\(hint)", remedies: remedies)
+                + present.map { Remedy(Self.logCommand, on: $0.host) })
     }
 
     /// Whether a member reads what a majority agrees on.
-    private var isServing: Bool { present.contains { $0.answer.readFailure == nil } }
+    var isServing: Bool { present.contains { $0.answer.readFailure == nil } }
 
     /// Ports of members that do answer: those of others are closed because they are down.
     private var ports: [Finding] {
@@ -193,6 +152,7 @@ struct Diagnosis {
     // MARK: - What commands there are
 
     static let startCommand = "sudo systemctl start martlet"
+    static let logCommand = "sudo journalctl -u martlet -n 50"
     static let restartCommand = "sudo systemctl restart martlet"
 
     func ok(_ check: Finding.Check, _ text: String) -> Finding {

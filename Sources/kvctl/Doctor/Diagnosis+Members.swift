@@ -1,0 +1,136 @@
+import ClientCommand
+import KVClient
+import Settings
+
+/// Members that are stopped, cut off, starting, or that reject this client.
+extension Diagnosis {
+    var nobodyAnswers: Finding {
+        let ports: [ClosedPort] = cluster.strayEndpoints
+        var remedies: [Remedy] = []
+        for port in ports {
+            let host: String? = (try? ServerAddress(port.url))?.host
+            for remedy in Self.remedies(for: port.obstacle, on: host)
+            where !remedies.contains(remedy) {
+                remedies.append(remedy)
+            }
+        }
+        let state: String =
+            Self.runningState(ports).map { "a member \($0)" } ?? "no endpoint answers"
+        return Finding(
+            check: .quorum, verdict: .wrong, text: "\(state) (\(Self.causes(ports)))",
+            remedies: remedies)
+    }
+
+    var members: [Finding] {
+        let wrong: [Finding] = cluster.members.compactMap { member in
+            member.answer.map { impairment(of: member, $0) } ?? absence(of: member)
+        }
+        return wrong.isEmpty ? [ok(.members, "all answer")] : wrong
+    }
+
+    /// What to do about a member that has not answered.
+    func revival(of member: MemberState) -> [Remedy] {
+        let obstacle = member.closedClientURLs.map(\.obstacle).max() ?? .noConnection
+        // A process that hangs or waits still has its peer port.
+        let isRunning: Bool = member.closedPeerURLs.isEmpty
+        if member.member.clientUrls.isEmpty, isRunning {
+            return Self.remedies(for: .starting, on: member.host)
+        }
+        let isLikeSilence: Bool = obstacle <= .silence
+        return Self.remedies(
+            for: isLikeSilence ? (isRunning ? .silence : .noConnection) : obstacle, on: member.host)
+    }
+
+    private static func remedies(for obstacle: ClosedPort.Obstacle, on host: String?) -> [Remedy] {
+        switch obstacle {
+        case .noConnection: [Remedy(startCommand, on: host)]
+        case .silence: [Remedy(restartCommand, on: host)]
+        case .otherMember: [Remedy(logCommand, on: host, if: "it shows which member runs there")]
+        case .handshake:
+            [
+                Remedy(
+                    "kvctl doctor --cacert CA_FILE --cert CERT_FILE --key KEY_FILE",
+                    if:
+                        "it uses TLS; begin its endpoint with https:// if so, and with http:// if not"
+                ),
+                Remedy(logCommand, on: host, if: "it shows what it rejects or waits for"),
+            ]
+        case .starting: [Remedy(logCommand, on: host, if: "it shows what it waits for")]
+        case .login: [Remedy("kvctl doctor --user root", if: "or another user, with its password")]
+        }
+    }
+
+    /// Nil unless the ports prove that a process runs.
+    private static func runningState(_ ports: [ClosedPort]) -> String? {
+        switch ports.map(\.obstacle).max() {
+        case nil, .noConnection, .silence: nil
+        case .otherMember: "is not the member that responds at its address"
+        case .handshake: "runs, but the TLS or gRPC handshake fails"
+        case .starting: "runs, but is still starting or waiting to bootstrap"
+        case .login: "runs, but requires a valid login"
+        }
+    }
+
+    private static func causes(_ ports: [ClosedPort]) -> String {
+        ports.map { "\($0.url): \($0.cause)" }.joined(separator: "; ")
+    }
+
+    private func absence(of member: MemberState) -> Finding {
+        var finding = Finding(
+            check: .members, verdict: .wrong, member: member.name, text: "",
+            remedies: revival(of: member))
+        let isPeerPortOpen: Bool = member.closedPeerURLs.isEmpty
+        let causes: String = Self.causes(member.closedClientURLs)
+        if member.member.clientUrls.isEmpty, isPeerPortOpen {
+            finding.text = """
+                has never started in this cluster, but its peer port is open: it is still joining, \
+                or belongs to another cluster; add its client URL to --endpoints
+                """
+        } else if member.member.clientUrls.isEmpty {
+            finding.text = "has never started, or not told yet where clients reach it"
+            let id = String(member.member.id, radix: 16)
+            finding.remedies.append(
+                Remedy("kvctl member remove \(id)", if: "it was added by mistake"))
+        } else {
+            let hint =
+                isPeerPortOpen
+                ? "; its peer port is open, so it hangs, or a firewall is between" : ""
+            finding.text =
+                Self.runningState(member.closedClientURLs).map { "\($0) (\(causes))" }
+                ?? "doesn't answer (\(causes))\(hint)"
+            // Only a majority can replace a member.
+            if isServing, member.closedClientURLs.allSatisfy({ $0.obstacle != .login }) {
+                finding.remedies.append(
+                    Remedy(
+                        "kvctl member replace \(member.name.shellQuoted)",
+                        if: "its disk or machine is lost"))
+            }
+        }
+        return finding
+    }
+
+    /// A member that answers, but would not help if another one failed.
+    private func impairment(of member: MemberState, _ answer: MemberAnswer) -> Finding? {
+        // Other checks report these, with their own remedies.
+        let isCorrupt: Bool = present.contains {
+            $0.answer.alarms?.contains { $0.alarm == .corrupt && $0.memberID == member.member.id }
+                == true
+        }
+        guard isServing, !isCorrupt, answer.status.restoreNotices.isEmpty else { return nil }
+        // etcd's learners never serve linearizable reads.
+        if let failure = answer.readFailure, !member.member.isLearner || answer.status.leader == 0 {
+            let urls: String = member.member.peerUrls.joined(separator: ",")
+            return Finding(
+                check: .members, verdict: .wrong, member: member.name,
+                text: """
+                    answers, but is cut off from the quorum (\(failure)); check the network, \
+                    firewall and peer certificates between \(urls) and the other members
+                    """, remedies: [Remedy(Self.logCommand, on: member.host)])
+        }
+        guard answer.status.isLearner, !member.member.isLearner else { return nil }
+        return Finding(
+            check: .members, verdict: .wrong, member: member.name,
+            text: "is catching up, and does not vote yet",
+            remedies: [Remedy("kvctl doctor --watch")])
+    }
+}

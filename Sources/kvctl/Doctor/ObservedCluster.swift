@@ -1,0 +1,66 @@
+import EtcdMessages
+import EtcdWire
+import KVClient
+import Settings
+
+/// The members that respond with one cluster ID. Revisions say nothing about which of two
+/// clusters is the right one: any restore raises them, also a mistaken one.
+struct ObservedCluster: Sendable {
+    let id: UInt64
+    /// As listed by the member that has applied most.
+    var members: [Etcd.Member]
+    /// One for each member that responds; never empty.
+    var responders: [(endpoint: Endpoint, answer: MemberAnswer)]
+
+    var url: String { responders[0].endpoint.description }
+    var isFenced: Bool { responders.contains { $0.answer.status.fenceNotice != nil } }
+    var isServing: Bool { responders.contains { $0.answer.readFailure == nil } }
+    var voterCount: Int { members.count { !$0.isLearner } }
+
+    var respondingVoterCount: Int {
+        members.count { member in
+            !member.isLearner
+                && responders.contains { $0.answer.status.header.memberID == member.id }
+        }
+    }
+
+    /// A restored member serves before the other initial members have joined, so serving is not
+    /// enough.
+    var hasQuorum: Bool { isServing && respondingVoterCount > voterCount / 2 }
+
+    /// The machines of the members that respond.
+    var hosts: [String] {
+        var seen: Set<String> = []
+        return responders.map { endpoint, answer in
+            let member = members.first { $0.id == answer.status.header.memberID }
+            return member.flatMap { MemberState(member: $0).host } ?? endpoint.host
+        }.filter { seen.insert($0).inserted }
+    }
+
+    /// Whether this cluster was restored with `--fence`, and has yet to fence the other's members.
+    func fences(_ other: ObservedCluster) -> Bool {
+        let urls = Set(other.members.flatMap(\.peerUrls))
+        return responders.contains {
+            $0.answer.report.unfencedMembers.contains { urls.contains($0.peerURL) }
+        }
+    }
+
+    /// Whether both claim a peer URL, as after a restore or a second bootstrap.
+    func overlaps(_ other: ObservedCluster) -> Bool {
+        let isOneMachine: Bool = responders[0].endpoint.host == other.responders[0].endpoint.host
+        return Set(members.flatMap(\.peerUrls)).intersection(other.members.flatMap(\.peerUrls))
+            // Unrelated members on different machines have the same default.
+            .contains { isOneMachine || (try? ServerAddress($0))?.host != "localhost" }
+    }
+
+    /// The cluster to report on: by fences, then by quorum, and otherwise the first.
+    static func preferred(of clusters: [ObservedCluster]) -> ObservedCluster? {
+        func rank(_ cluster: ObservedCluster) -> [Int] {
+            let isSuperseded: Bool =
+                cluster.isFenced || clusters.contains { $0.id != cluster.id && $0.fences(cluster) }
+            return [!isSuperseded, cluster.hasQuorum, cluster.isServing].map { $0 ? 1 : 0 }
+                + [cluster.respondingVoterCount]
+        }
+        return clusters.max { rank($0).lexicographicallyPrecedes(rank($1)) }
+    }
+}

@@ -1,0 +1,72 @@
+import EtcdWire
+import Foundation
+import KVCore
+import ProcessSupport
+import Testing
+
+@Suite("doctor and endpoint health as gates", .serialized)
+struct HealthGateTests {
+    @Test("an alarm fails endpoint health, unless it is ignored")
+    func alarm() async throws {
+        let harness = try await KvctlHarness()
+        let alarm = AlarmRequest(action: .activate, member: 0, kind: .noSpace)
+        _ = try await harness.client.call(.alarm, alarm.encode())
+        let result = try harness.kvctl("endpoint", "health")
+        #expect(result.code == 1 && result.errors.contains("Active Alarm(s): NOSPACE"), "\(result)")
+        #expect(try harness.kvctl("endpoint", "health", "--ignore-alarms").code == 0)
+    }
+
+    @Test("a voter that has never started fails both; a learner does not fail endpoint health")
+    func unstarted() async throws {
+        let harness = try await KvctlHarness()
+        let urls = try Ports.free(2).map { "http://127.0.0.1:\($0)" }
+        let added = try harness.kvctl("member", "add", "n1", "--peer-urls", urls[0], "--learner")
+        try #require(added.code == 0, "\(added)")
+        #expect(added.errors.hasSuffix("initial-cluster-state: existing\n"))
+        #expect(added.output.hasSuffix("ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n"))
+        #expect(try harness.kvctl("endpoint", "health", "--cluster").code == 0)
+
+        try await eventually("the voter is added") {
+            try harness.kvctl("member", "add", "n2", "--peer-urls", urls[1]).code == 0
+        }
+        let health = try harness.kvctl("endpoint", "health", "--cluster")
+        #expect(health.code == 1 && health.output.contains("\(urls[1]) is unhealthy"), "\(health)")
+        #expect(health.errors.contains("has never started"))
+        let doctor = try harness.kvctl("doctor")
+        #expect(doctor.code == 1 && doctor.output.contains("has never started"), "\(doctor)")
+    }
+
+    private func expectRunning(
+        _ result: (output: String, errors: String, code: Int32), _ text: String
+    ) {
+        #expect(result.code == 1 && result.output.contains(text), "\(result)")
+        #expect(!result.output.contains("start martlet"), "\(result)")
+    }
+
+    @Test("doctor reports a missing or wrong login", .needs(.etcdctl))
+    func login() async throws {
+        let cluster = try await ProcessCluster.withUsers(size: 1)
+        expectRunning(try cluster.control("doctor"), "requires a valid login")
+        expectRunning(try cluster.control("doctor", "--user=root:wrong"), "requires a valid login")
+    }
+
+    @Test("doctor reports TLS on one side only")
+    func handshake() async throws {
+        let cluster = try await KvctlHarness().cluster
+        let result = try run(
+            ProcessCluster.program("kvctl").path,
+            ["doctor", "--endpoints", "https://\(cluster.endpoints)"])
+        expectRunning(result, "handshake fails")
+        withExtendedLifetime(cluster) {}
+    }
+
+    @Test("doctor reports whom an empty member waits for", .needs(.curl))
+    func bootstrap() async throws {
+        let cluster = try ProcessCluster(size: 3)
+        try cluster.start(0)
+        try await cluster.waitForReadiness(0, saying: "n2")
+        let result = try cluster.control("doctor", on: 0)
+        expectRunning(result, "waiting to bootstrap")
+        #expect(result.output.contains("n2"))
+    }
+}
