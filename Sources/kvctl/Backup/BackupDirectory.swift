@@ -15,6 +15,7 @@ struct BackupDirectory {
 
     /// Creates the directory, but not its parents: a missing parent may be an unmounted disk.
     init(_ path: String) throws(CommandFailure) {
+        try FileIO.checkDirectoryName(path)
         self.path = path.hasSuffix("/") ? path : path + "/"
         _ = FileIO.withPath(path.rawBytes) { mkdir($0, 0o700) }
         let reason: Int32 = errno
@@ -42,12 +43,12 @@ struct BackupDirectory {
         do {
             try SnapshotFile(staging).verifyChecksums(clusterID: name.clusterID)
         } catch let failure as CommandFailure {
-            throw CommandFailure(
+            throw CommandFailure(lines: [
                 """
                 the new backup failed verification and was discarded; check the disk and the \
                 member, and try again
-                  \(failure.text)
-                """)
+                """, "  \(failure.text)",
+            ])
         }
         try file.commit(isSynced: true)
     }

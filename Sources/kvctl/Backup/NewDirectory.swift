@@ -41,7 +41,9 @@ enum NewDirectory {
         do throws(DirectoryLockError) {
             lock = try DirectoryLock(directory: path)
         } catch {
-            throw CommandFailure("\(error.cause); \(error.remedy)")
+            let create = "sudo install -d -o martlet -g martlet -m 0700 \(path.shellQuoted)"
+            let hint: String = wasThere ? "" : ". For the packaged service, first run: \(create)"
+            throw CommandFailure("\(error.cause); \(error.remedy)\(hint)")
         }
         // Somebody may have been faster.
         try check(path)
@@ -61,7 +63,20 @@ enum NewDirectory {
             if let number = EndSignal.number { throw CommandFailure("", status: 128 + number) }
             throw failure(error)
         }
+        try giveFilesToOwner(of: path)
         withExtendedLifetime(lock) {}
+    }
+
+    /// After `sudo kvctl` into a directory of the server's user, that user must own the files.
+    private static func giveFilesToOwner(of path: String) throws(CommandFailure) {
+        var owner = stat()
+        guard geteuid() == 0, stat(path, &owner) == 0, owner.st_uid != 0 else { return }
+        var disk = PosixDisk(directory: path, isReadOnly: true)
+        for file in (try? disk.list()) ?? [] where file != "lost+found" {
+            guard lchown("\(path)/\(file)", owner.st_uid, owner.st_gid) == 0 else {
+                throw FileIO.failure("restored, but can't change the owner of", "\(path)/\(file)")
+            }
+        }
     }
 
     private static func failure(_ error: LogError) -> CommandFailure {

@@ -43,8 +43,8 @@ extension Printer {
             """
             Restored \(report.source) to \(report.directory): \
             \(Self.count(report.keyCount, "key")), \(Self.count(Int64(report.state.leaseCount), "lease"))
-            Revision \(report.oldRevision) became \(report.state.view.revision)
             """)
+        text.line("Revision \(report.oldRevision) became \(report.state.view.revision)")
         if let plan = report.fencing {
             let targets: [String] = plan.targets.map {
                 "\($0.name) (\($0.peerURLs.joined(separator: ",")))"
@@ -58,15 +58,15 @@ extension Printer {
         guard members.all.count > 1 else { return text.bytes }
         let cluster = members.all.flatMap { member in member.urls.map { "\(member.name)=\($0)" } }
         let others = members.all.map(\.name).filter { $0 != members.name }
+        text.line("")
         text.line(
             """
-
             Start \(members.name) first. Then start \(others.joined(separator: ", ")), restored from the \
             same source or with empty data directories. All get:
-
-            ETCD_INITIAL_CLUSTER="\(cluster.joined(separator: ","))"
-            ETCD_INITIAL_CLUSTER_STATE="existing"
             """)
+        text.line("")
+        text.line("ETCD_INITIAL_CLUSTER=\"\(cluster.joined(separator: ","))\"")
+        text.line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
         return text.bytes
     }
 

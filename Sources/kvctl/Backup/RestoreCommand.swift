@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClientCommand
 import Crypto
+import FileAccess
 import Glibc
 import JSONCoding
 import KVCore
@@ -13,7 +14,8 @@ extension SnapshotCommand {
             abstract: "Create a data directory from a snapshot or a surviving member.",
             discussion: """
                 SOURCE is a snapshot of Martlet or of etcd 3.4 to 3.6 (`snapshot save`) or, after \
-                quorum loss, the data directory of a stopped member. It is not modified.
+                quorum loss, the data directory of a stopped member. It is not modified. With -, a \
+                snapshot is read from standard input, through a temporary copy in $TMPDIR.
 
                 The result is a new cluster. Either restore the same SOURCE on every member, with the \
                 same --initial-cluster, or restore on one and start the others with empty data \
@@ -25,10 +27,12 @@ extension SnapshotCommand {
                     --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380
 
                 Keys keep their revisions and versions, and leases restart with their full TTL. The \
-                store revision jumps far ahead, and all earlier revisions are marked compacted.
+                store revision is bumped, and all earlier revisions are marked compacted.
                 """)
 
-        @Argument(help: "A snapshot, or a stopped member's data directory.", completion: .file())
+        @Argument(
+            help: "A snapshot, - for standard input, or a stopped member's data directory.",
+            completion: .file())
         var source: String
 
         @Option(help: "The data directory to create. (default: ./NAME.martlet)")
@@ -63,7 +67,12 @@ extension SnapshotCommand {
         @Flag(help: "Omit users and roles, giving every client full access.")
         var withoutUsers = false
 
-        @Option(help: "Accepted for etcdutl compatibility; the revision is always bumped.")
+        @Option(
+            help: ArgumentHelp(
+                """
+                Add exactly this to the revision. (default: 1000000000, plus 10000 for each second \
+                of the source's age)
+                """, valueName: "n"))
         var bumpRevision: UInt64?
 
         @Flag(
@@ -76,6 +85,7 @@ extension SnapshotCommand {
             let members = try InitialMembers(
                 name: name, cluster: initialCluster, ownURLs: initialAdvertisePeerUrls)
             let path = dataDir ?? "\(name).martlet"
+            try FileIO.checkDirectoryName(path)
             try NewDirectory.check(path)
             var progress = ProgressLine()
             defer { progress.finish() }
@@ -96,6 +106,12 @@ extension SnapshotCommand {
                 source: source, directory: path, members: members, oldRevision: content.revision,
                 state: content.state, fencing: fencing)
             Output.write(globals.printer.restored(report))
+            guard members.all.count > 1, globals.writeOut != .json else { return }
+            Output.note(
+                """
+                # A member with a configuration file ignores variables. Set initial-cluster and \
+                initial-cluster-state in the file instead.
+                """)
         }
 
         private struct Content {
@@ -109,9 +125,8 @@ extension SnapshotCommand {
         }
 
         private func readSource(_ members: InitialMembers) throws -> Content {
-            let now = Int64(time(nil))
             do {
-                if StoppedMember.isDirectory(source) {
+                if source != FileDestination.dash, let status = StoppedMember.status(source) {
                     var clusterID: UInt64 = 0
                     let store: Store = try StoppedMember.wholeState(
                         in: source, clusterID: &clusterID)
@@ -121,7 +136,9 @@ extension SnapshotCommand {
                         \(store.appliedTerm); if there are other survivors, the highest term wins, \
                         then the highest entry
                         """)
-                    return try content(of: store, clusterID: clusterID, members, now)
+                    return try content(
+                        of: store, clusterID: clusterID, members,
+                        modified: status.modifiedMilliseconds)
                 }
                 let file = try SnapshotFile(source)
                 if !skipHashCheck { try file.checkHash() }
@@ -129,7 +146,7 @@ extension SnapshotCommand {
                 case .martlet(let clusterID):
                     return try content(
                         of: try file.loadStore(clusterID: clusterID), clusterID: clusterID, members,
-                        now)
+                        modified: file.input.modifiedMilliseconds)
                 case .etcd:
                     guard !fence else {
                         throw CommandFailure.usage(
@@ -138,7 +155,7 @@ extension SnapshotCommand {
                             etcd's members yourself
                             """)
                     }
-                    let (revision, state) = try importEtcd(file, members, now)
+                    let (revision, state) = try importEtcd(file, members)
                     return Content(
                         id: try Self.sourceID(of: file), revision: revision, cluster: nil,
                         state: state)
@@ -149,15 +166,22 @@ extension SnapshotCommand {
         }
 
         private func content(
-            of store: consuming Store, clusterID: UInt64, _ members: InitialMembers, _ now: Int64
+            of store: consuming Store, clusterID: UInt64, _ members: InitialMembers,
+            modified: UInt64
         ) throws -> Content {
+            let bump: UInt64 = bump(sourceTimes: [store.appliedTime, modified])
             if withoutUsers { store.forgetUsers() }
             let (id, revision): (String, Int64) = (Self.sourceID(of: store), store.revision)
             let sourceMembers: [ClusterMember] = store.members
             return Content(
                 id: id, revision: revision, cluster: (clusterID, sourceMembers),
                 state: try store.restored(
-                    at: now, membership: members.record, tokenSecret: Self.tokenSecret))
+                    bumpingRevisionBy: bump, membership: members.record,
+                    tokenSecret: Self.tokenSecret))
+        }
+
+        private func bump(sourceTimes: [UInt64]) -> UInt64 {
+            bumpRevision ?? RevisionBump.standard(sourceTimes: sourceTimes, now: TimeText.now)
         }
 
         /// Survivors whose logs end at the same entry are the same source.
@@ -178,7 +202,7 @@ extension SnapshotCommand {
         }
 
         private func importEtcd(
-            _ file: SnapshotFile, _ members: InitialMembers, _ now: Int64
+            _ file: SnapshotFile, _ members: InitialMembers
         ) throws -> (Int64, RestoredState) {
             guard file.hasHash || skipHashCheck else {
                 throw CommandFailure(
@@ -203,7 +227,9 @@ extension SnapshotCommand {
             return (
                 summary.revision,
                 try store.restored(
-                    from: summary.revision, at: now, membership: members.record,
+                    from: summary.revision,
+                    bumpingRevisionBy: bump(sourceTimes: [file.input.modifiedMilliseconds]),
+                    membership: members.record,
                     tokenSecret: Self.tokenSecret)
             )
         }

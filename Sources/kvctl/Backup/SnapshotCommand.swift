@@ -15,8 +15,13 @@ struct SnapshotCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Download a snapshot.",
             discussion: """
-                Downloads from the first of --endpoints that responds. The file gets its final name \
-                only after it is complete, verified and synced.
+                Downloads from the first of --endpoints that has a leader, or else, with a warning, \
+                from one that has none. Fenced members, and restored members that reject clients, \
+                are skipped. The file gets its final name only after it is complete, verified and \
+                synced.
+
+                FILE can be - for standard output, or a pipe. The reader then gets the bytes as they \
+                arrive, so check the exit code, with `set -o pipefail` in a shell.
 
                 With --dir, the name is martlet-TIME-CLUSTER-rREVISION.snap, and the member must be \
                 in contact with a majority, so that a stale backup never replaces a current one. \
@@ -24,7 +29,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                 back and verified. It leaves all other files alone.
                 """)
 
-        @Argument(help: "The destination file.", completion: .file())
+        @Argument(help: "The destination file, or - for standard output.", completion: .file())
         var file: String?
 
         @Option(
@@ -40,12 +45,19 @@ struct SnapshotCommand: AsyncParsableCommand {
                 "With --dir, keep only the newest N backups (default: all).", valueName: "n"))
         var keep: String?
 
+        @Flag(
+            help: "Also save a fenced member, or one in a restore conflict, to recover its writes.")
+        var allowFenced: Bool = false
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
             switch (file, directory) {
             case (let file?, nil) where keep == nil:
                 try await save(to: file)
+            case (nil, _?) where allowFenced:
+                throw CommandFailure.usage(
+                    "--allow-fenced would displace current backups in --dir; give FILE instead")
             case (nil, let directory?) where !directory.isEmpty:
                 try await backUp(into: directory, keeping: try keepCount())
             case (_?, nil):
@@ -71,27 +83,41 @@ struct SnapshotCommand: AsyncParsableCommand {
             return count
         }
 
-        private func save(to file: String) async throws {
+        private func save(to path: String) async throws {
             let client = try globals.makeClient()
-            try await Self.withFirstAvailableEndpoint(of: client) { index in
-                let aside = try AtomicFile(file, isPrivate: true)
-                try await Self.download(from: index, client, to: aside)
-                try aside.commit(isSynced: true)
+            var file = try OutputFile(path, isPrivate: true)
+            guard !file.isTerminal else {
+                throw CommandFailure.usage(
+                    "a snapshot is not written to a terminal; redirect it, or name a file")
+            }
+            var isUsed: Bool = false
+            let source = SnapshotSource(client: client, allowsFenced: allowFenced)
+            try await source.first(canRetry: { !file.hasStreamed }) { index in
+                if isUsed, case .file = file.destination {
+                    file = try OutputFile(path, isPrivate: true)
+                }
+                isUsed = true
+                try await Self.download(from: index, client, to: file.write)
+            }
+            try file.commit(isSynced: true)
+            guard file.destination != .standardOutput else {
+                return Output.note("Snapshot written to standard output")
             }
             Output.write(
-                globals.printer.result("Snapshot saved at \(file)", [("path", .string(file))]))
+                globals.printer.result("Snapshot saved at \(path)", [("path", .string(path))]))
         }
 
         private func backUp(into path: String, keeping count: Int?) async throws {
             let client = try globals.makeClient()
             let directory = try BackupDirectory(path)
-            let name: BackupName = try await Self.withFirstAvailableEndpoint(of: client) { index in
+            let source = SnapshotSource(client: client, allowsFenced: false)
+            let name: BackupName = try await source.first { index in
                 _ = try await client.checkHealth(at: index)
                 let header: Etcd.ResponseHeader = try await client.status(at: index).header
                 let name = BackupName(
                     unixSeconds: time(nil), clusterID: header.clusterID, revision: header.revision)
                 try await directory.add(name) {
-                    try await Self.download(from: index, client, to: $0)
+                    try await Self.download(from: index, client, to: $0.write)
                 }
                 return name
             }
@@ -103,7 +129,7 @@ struct SnapshotCommand: AsyncParsableCommand {
                     ["Snapshot saved at \(file)"] + removed.map { "Removed \($0)" }
                 Output.write(
                     globals.printer.result(
-                        lines.joined(separator: "\n"),
+                        lines: lines,
                         [("path", .string(file)), ("removed", .array(removed.map { .string($0) }))])
                 )
             }
@@ -114,21 +140,8 @@ struct SnapshotCommand: AsyncParsableCommand {
             }
         }
 
-        private static func withFirstAvailableEndpoint<Value>(
-            of client: KVClient, _ body: (Int) async throws -> Value
-        ) async throws -> Value {
-            for index in client.endpoints.indices.dropLast() {
-                do {
-                    return try await body(index)
-                } catch let failure as KVClientError where failure.mayPass {
-                    Output.complain("\(failure); trying the next endpoint")
-                }
-            }
-            return try await body(client.endpoints.count - 1)
-        }
-
         private static func download(
-            from index: Int, _ client: KVClient, to aside: AtomicFile
+            from index: Int, _ client: KVClient, to write: ([UInt8]) throws -> Void
         ) async throws {
             var progress = ProgressLine()
             defer { progress.finish() }
@@ -136,7 +149,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             progress.show("waiting for \(client.endpoints[index]) to give out its state")
             var byteCount = 0
             _ = try await client.snapshot(at: index) { bytes in
-                try aside.write(bytes)
+                try write(bytes)
                 byteCount += bytes.count
                 progress.show("\(byteCount >> 20) MiB received")
             }
@@ -149,7 +162,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             discussion:
                 "Also reads etcd snapshots. Exits with 1 if the file is corrupt or not a snapshot.")
 
-        @Argument(help: "The snapshot file.", completion: .file())
+        @Argument(help: "The snapshot file, or - for standard input.", completion: .file())
         var file: String
 
         @OptionGroup var globals: GlobalOptions

@@ -32,7 +32,8 @@ struct SnapshotFile {
         input = try InputFile(path)
         hasHash = input.byteCount % Self.sectorByteCount == Self.hashByteCount
         guard input.byteCount >= Self.startByteCount else {
-            throw CommandFailure("\(path) is no snapshot: it has only \(input.byteCount) bytes")
+            throw CommandFailure(
+                "\(input.name) is no snapshot: it has only \(input.byteCount) bytes")
         }
         var start: [UInt8] = []
         try input.read(0, Self.startByteCount, into: &start)
@@ -41,13 +42,20 @@ struct SnapshotFile {
         } else if EtcdBackup.isLikely(start) {
             writer = .etcd
         } else {
-            throw CommandFailure("\(path) is no snapshot, neither of Martlet nor of etcd")
+            throw CommandFailure("\(input.name) is no snapshot, neither of Martlet nor of etcd")
         }
     }
 
-    /// Compares the content with the SHA-256 behind it, if there is one.
+    /// Compares the content with the SHA-256 behind it, if there is one. A stream must have one.
     func checkHash() throws {
-        guard hasHash else { return }
+        guard hasHash else {
+            guard input.isStreamed else { return }
+            throw CommandFailure(
+                """
+                \(name) ends after \(input.byteCount) bytes, without a SHA-256: the transfer is \
+                incomplete; repeat it
+                """)
+        }
         var verifier = SnapshotVerifier()
         try input.forEachPiece(of: input.byteCount) { verifier.take($0) }
         guard verifier.isValid else {

@@ -8,9 +8,10 @@ import Replica
 /// The data directory of a member that doesn't run, from which a cluster is to go on whose majority is
 /// lost. Nothing in it is changed.
 enum StoppedMember {
-    static func isDirectory(_ path: String) -> Bool {
+    /// Nil unless the path is a directory.
+    static func status(_ path: String) -> stat? {
         var status = stat()
-        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR ? status : nil
     }
 
     /// All that the directory holds, known as committed or not. Sets `clusterID` to its cluster's.

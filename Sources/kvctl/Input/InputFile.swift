@@ -1,27 +1,62 @@
 import ClientCommand
+import FileAccess
 import Glibc
 import KVClient
 import Settings
 
-/// A regular file that is read in pieces, wherever they are: it may be larger than memory.
+/// A file that is read in pieces, wherever they are: it may be larger than memory.
 final class InputFile {
     private static let pieceBytes = 1 << 20
 
     let name: String
     let byteCount: Int
     private let descriptor: Int32
+    /// Whether it is a copy of standard input or a pipe, whose writer may have stopped early.
+    let isStreamed: Bool
+    /// Since 1970; 0 for a stream.
+    let modifiedMilliseconds: UInt64
 
+    /// `-` is standard input. A stream is first copied to an unnamed temporary file.
     init(_ path: String) throws(CommandFailure) {
-        name = path
-        descriptor = FileIO.withPath(path.rawBytes) { open($0, O_RDONLY | O_CLOEXEC) }
+        let isStandardInput: Bool = path == FileDestination.dash
+        let name: String = isStandardInput ? "standard input" : path
+        let source: Int32 =
+            isStandardInput
+            ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
+            : FileIO.withPath(path.rawBytes) { open($0, O_RDONLY | O_NOCTTY | O_CLOEXEC) }
         var status = stat()
-        guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
-            throw FileIO.failure("can't open", path)
+        guard source >= 0, fstat(source, &status) == 0 else {
+            throw FileIO.failure("can't open", name)
         }
-        guard status.st_mode & S_IFMT == S_IFREG else {
-            throw CommandFailure("can't read \(path): it is no regular file")
+        let kind: mode_t = status.st_mode & S_IFMT
+        self.name = name
+        isStreamed = kind != S_IFREG
+        guard kind != S_IFREG else {
+            (descriptor, byteCount) = (source, Int(status.st_size))
+            modifiedMilliseconds = status.modifiedMilliseconds
+            return
         }
-        byteCount = Int(status.st_size)
+        defer { close(source) }
+        guard kind == S_IFIFO || kind == S_IFSOCK else {
+            throw CommandFailure("can't read \(name): it is no regular file or pipe")
+        }
+        (descriptor, byteCount) = try Self.copy(source, name: name)
+        modifiedMilliseconds = 0
+    }
+
+    private static func copy(_ source: Int32, name: String) throws(CommandFailure) -> (Int32, Int) {
+        let copy: Int32 = try ChildProcess.unnamedFile([])
+        var byteCount: Int = 0
+        do throws(CommandFailure) {
+            while case let bytes = try FileIO.readSome(source, name: name), !bytes.isEmpty {
+                try FileIO.writeAll(bytes, to: copy, name: "a copy of \(name) in $TMPDIR")
+                byteCount += bytes.count
+            }
+        } catch {
+            close(copy)
+            throw error
+        }
+        return (copy, byteCount)
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
@@ -57,5 +92,12 @@ final class InputFile {
             try body(piece)
             offset += piece.count
         }
+    }
+}
+
+extension stat {
+    /// Since 1970.
+    var modifiedMilliseconds: UInt64 {
+        UInt64(min(max(st_mtim.tv_sec, 0), 1 << 40)) * 1_000 + UInt64(st_mtim.tv_nsec / 1_000_000)
     }
 }

@@ -63,6 +63,12 @@ struct FencingTests {
         #expect(try cluster.control("put", "k", "new", on: 2).code == 0)
         let advice = try cluster.control("doctor", on: 0).output
         #expect(advice.contains("To lift the fence") && !advice.contains("member replace"))
+        // The fenced members come first among the endpoints.
+        let current = cluster.dataDirectory(2) + ".snap"
+        #expect(try cluster.control("snapshot", "save", current).code == 0)
+        let revision = try cluster.control("snapshot", "status", current).output.split(
+            separator: ", ")[1]
+        #expect(try #require(Int(revision)) > 1_000_000_000)
 
         for position in 0..<3 { cluster.kill9(position) }
         for position in 0..<2 { try cluster.start(position) }
@@ -71,9 +77,12 @@ struct FencingTests {
         #expect(
             try cluster.control("get", "k", "--consistency=s", on: 1).errors.contains("supersedes"))
         #expect(try ProcessCluster.probe(cluster.clientPorts[0], "/livez").status == 200)
-        #expect(
-            try cluster.control("snapshot", "save", cluster.dataDirectory(0) + ".snap", on: 0).code
-                == 0)
+        let backup = cluster.dataDirectory(0) + ".snap"
+        let refused = try cluster.control("snapshot", "save", backup)
+        #expect(refused.code == 1 && refused.errors.contains("--allow-fenced"), "\(refused)")
+        #expect(!FileManager.default.fileExists(atPath: backup))
+        let forced = try cluster.control("snapshot", "save", backup, "--allow-fenced", on: 0)
+        #expect(forced.code == 0 && forced.errors.contains("supersedes"), "\(forced)")
 
         // The restored cluster does not repeat a fence that was confirmed.
         try cluster.start(2)
@@ -88,18 +97,22 @@ struct FencingTests {
     }
 
     @Test(
-        "without the flag nothing is fenced, and doctor tells which cluster to stop", .needs(.curl))
+        "without the flag nothing is fenced, and doctor states both choices", .needs(.curl))
     func optIn() async throws {
         let cluster = try await disaster()
         for position in 0..<2 { try cluster.start(position) }
         try await cluster.waitForReadiness(0)
         #expect(try cluster.control("put", "k", "stranded", on: 0).code == 0)
         let advice = try cluster.control("doctor", on: 0)
-        #expect(advice.code == 1 && advice.output.contains("n0: is superseded"), "\(advice.output)")
+        #expect(
+            advice.code == 1 && advice.output.contains("two clusters claim"), "\(advice.output)")
         #expect(!advice.output.contains("member replace"))
         let both = try run(
             ProcessCluster.program("kvctl").path, ["doctor", "--endpoints", cluster.endpoints])
-        #expect(both.output.contains("the older cluster"), "\(both.output)")
+        #expect(both.output.contains("with 2 of 3 voters; cluster"), "\(both.output)")
+        let stops = both.output.split(separator: "\n").filter { $0.contains("systemctl disable") }
+        #expect(
+            stops.count == 2 && stops.allSatisfy { $0.contains("clients lose") }, "\(both.output)")
     }
 
     @Test("a backup fences a member that was added after it", .needs(.curl))

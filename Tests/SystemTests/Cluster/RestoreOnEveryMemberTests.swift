@@ -122,7 +122,10 @@ struct RestoreOnEveryMemberTests {
         #expect(try cluster.control("put", "k", "2", on: 1).errors.contains("n0 is in cluster"))
 
         let directory = cluster.dataDirectory(1)
-        #expect(try cluster.control("snapshot", "save", directory + ".snap", on: 1).code == 0)
+        #expect(try cluster.control("snapshot", "save", directory + ".snap", on: 1).code == 1)
+        #expect(
+            try cluster.control("snapshot", "save", directory + ".snap", "--allow-fenced", on: 1)
+                .code == 0)
         cluster.kill9(1)
         try FileManager.default.moveItem(atPath: directory, toPath: directory + ".old")
         try cluster.start(1, cluster.arguments(1) + ["--initial-cluster-state=existing"])

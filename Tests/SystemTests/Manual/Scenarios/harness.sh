@@ -118,7 +118,14 @@ for_host() {
         -e "/^listen-client/s,://.*,${client_urls[$1]#http}," -e "/^listen-peer/s,://.*,${peer_urls[$1]#http},"
 }
 
-script bin/sudo <<<'exec "$@"'
+# The sandbox has one user.
+script bin/sudo <<'END'
+if [ "$1" = -u ]; then shift 2; fi
+exec "$@"
+END
+script bin/install <<'END'
+[ "${*:1:7}" = "-d -o martlet -g martlet -m 0700" ] && mkdir -m 0700 "$8"
+END
 script bin/systemctl <<<'echo "systemctl $*"'
 script Scripts/cluster.sh <<'END'
 exec "$REPOSITORY/Scripts/cluster.sh" "$@" --dir "$HOME/cluster" --base-port "$BASE_PORT" --bin "$PROGRAMS"

@@ -10,12 +10,14 @@ scenario() {
     [ "$(cat backup/app/state)" = saved ]
     example dated
     kvctl snapshot status "$(sed -n 's/^Snapshot saved at //p' logs/dated)"
+    example stream
     kvctl put /app/state lost
 
     stop n2
     rm -r n2
     background replace
     eventually printed replace ETCD_INITIAL_CLUSTER_STATE
+    eventually printed replace "initial-cluster-state: existing"
     member 2 --initial-cluster "$(three_members)" --initial-cluster-state existing
     join replace
     has_value /app/state lost --endpoints 10.0.0.2:2379
@@ -23,8 +25,10 @@ scenario() {
     stop n1 n2 n3
     for n in 1 2 3; do
         example restore "s/--name n1/--name n$n/"
-        rm -r n$n
-        mv /var/lib/martlet.new n$n
+        mv n$n /var/lib/martlet
+        example swap
+        rm -r /var/lib/martlet.old
+        mv /var/lib/martlet n$n
     done
     member 1 --initial-cluster "$(three_members)"
     eventually prints majority kvctl endpoint status
