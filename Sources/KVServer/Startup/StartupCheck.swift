@@ -1,6 +1,7 @@
 import Certificates
 import DataDirectory
 import DurableLog
+import FileAccess
 import Glibc
 import NIOCore
 import Replica
@@ -16,6 +17,8 @@ struct StartupCheck {
     private let configuration: ServerConfiguration
     private var lines: [(title: String, text: String)] = []
     private(set) var problems: [String] = []
+    /// Whether a process holds the data directory, and therefore the ports.
+    private var isRunning: Bool = false
 
     init(_ settings: GivenSettings) throws(StartupError) {
         configuration = try ServerConfiguration(settings)
@@ -120,7 +123,7 @@ struct StartupCheck {
     private mutating func inspectDirectory(_ content: DirectoryContent) {
         let path = configuration.dataDirectory
         let place = content == .missing ? Self.parent(of: path) : path
-        if access(place, W_OK | X_OK) != 0 {
+        if access(place, content == .missing ? W_OK | X_OK : R_OK | W_OK | X_OK) != 0 {
             problems.append(
                 "\(place) can't be written: \(String(cString: strerror(errno))); check --data-dir and "
                     + "who runs this")
@@ -128,11 +131,14 @@ struct StartupCheck {
         }
         let free = Self.freeBytes(place)
         let room = free.map { ", \($0 >> 20) MiB free" } ?? ""
+        guard content == .missing || checkFiles(in: path) else { return add("data", path + room) }
         switch content {
         case .missing: add("data", "\(path) will be made\(room)")
-        case .unused(fileCount: 0): add("data", "\(path) is empty\(room)")
         case .unused(let count):
-            add("data", "\(path) has no member's data, but \(count) files\(room)")
+            let state: String = count == 0 ? "is empty" : "has no member's data, but \(count) files"
+            add("data", "\(path) \(state)\(room)")
+            // A member that waits for its peers has only locked the directory.
+            do { _ = try DirectoryLock(reading: path) } catch { isRunning = true }
         case .etcd: preconditionFailure("refused with the settings")
         case .member: inspectMember(path, room)
         }
@@ -141,12 +147,48 @@ struct StartupCheck {
         }
     }
 
+    /// Whether this user can open the member's files as a start does.
+    private mutating func checkFiles(in path: String) -> Bool {
+        var disk = UntouchedDisk(directory: path)
+        var directory = stat()
+        guard stat(path, &directory) == 0, directory.st_mode & S_IFMT == S_IFDIR else {
+            problems.append("\(path) is not a directory; check --data-dir")
+            return false
+        }
+        let names: [String] = (try? disk.list()) ?? []
+        // Other files in a directory without a member are never opened.
+        let isMember: Bool = DirectoryContent(path) == .member
+        var foreign: String?
+        for name in names.sorted() where isMember || ["lock", "applying"].contains(name) {
+            let file: String = "\(path)/\(name)"
+            var status = stat()
+            guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { continue }
+            if access(file, R_OK | W_OK) != 0, errno != ENOENT {
+                problems.append(
+                    """
+                    \(file) can't be opened: \(String(cString: strerror(errno))); run this as the \
+                    server's user, and give that user the files with chown -R
+                    """)
+                return false
+            }
+            if status.st_uid != directory.st_uid { foreign = foreign ?? file }
+        }
+        if geteuid() == 0, directory.st_uid != 0, let foreign {
+            add(
+                "note",
+                "\(foreign) does not belong to the directory's owner; repeat this check as that user"
+            )
+        }
+        return true
+    }
+
     private mutating func inspectMember(_ path: String, _ room: String) {
         do throws(DirectoryLockError) {
             let lock = try DirectoryLock(reading: path)
             readMember(path, room)
             withExtendedLifetime(lock) {}
         } catch {
+            isRunning = true
             // Its member writes at this moment, which would look like damage.
             add("data", "\(error.cause); it wasn't read\(room)")
         }
@@ -160,15 +202,51 @@ struct StartupCheck {
             guard restore?.phase != .yielded else { return }
             let recovered = try RecoveredReplica.open(
                 &disk, identity: identity, limits: configuration.replica.store)
+            _ = try Fence.load(from: &disk, identity: identity)
+            _ = try FencingPlan.load(from: &disk, identity: identity, restore: restore)
             add(
                 "data",
                 "\(path) is whole: member \(String(identity.memberID, radix: 16)) of cluster "
                     + "\(String(identity.clusterID, radix: 16)), \(recovered.entryCount) entries in its "
                     + "log\(room)")
+            checkReplay(of: recovered, in: path)
         } catch {
             add("data", "\(path)\(room)")
             problems.append("\(StartupError(error, in: path))")
         }
+    }
+
+    /// What stops a member after it has opened its directory.
+    private mutating func checkReplay(of recovered: RecoveredReplica, in path: String) {
+        if let entry = Self.hopelessEntry(in: path) {
+            return problems.append(
+                """
+                entry \(entry) of the log stopped this member \(ApplyRecord.patience) times, so it \
+                would wait instead of serving; keep the data directory, and report the entry
+                """)
+        }
+        let memberID: UInt64 = recovered.identity.memberID
+        // A member that has not received its first snapshot has no state to check.
+        guard let members = try? recovered.wholeState().members else { return }
+        do { try configuration.checkName(against: members, of: memberID) } catch {
+            problems.append("\(error)")
+        }
+    }
+
+    /// Opening the record updates it, so this opens a copy.
+    private static func hopelessEntry(in path: String) -> UInt64? {
+        guard let record = try? FileBytes.read(path + "/applying", maxBytes: 1 << 12) else {
+            return nil
+        }
+        let temporary: String = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
+        let copy: String = AtomicFile.temporaryPath(beside: temporary + "/")
+        guard mkdir(copy, 0o700) == 0 else { return nil }
+        defer {
+            unlink(copy + "/applying")
+            rmdir(copy)
+        }
+        try? AtomicFile.write(record, to: copy + "/applying", isSynced: false)
+        return (try? ApplyRecord(directory: copy))?.hopelessEntry
     }
 
     private static func parent(of path: String) -> String {
@@ -191,7 +269,7 @@ struct StartupCheck {
             + configuration.listenMonitoring
     }
 
-    /// Chooses addresses as a start does. Ports in use are no problem: the member may be running.
+    /// Chooses addresses as a start does, and tries them unless the member itself is running.
     private mutating func checkListenAddresses() {
         var bound: [(endpoint: Endpoint, address: SocketAddress)] = []
         for endpoint in listenEndpoints {
@@ -205,6 +283,11 @@ struct StartupCheck {
                         "\(endpoint) overlaps \(other.endpoint); remove one or change its port")
                 }
                 bound += addresses.map { (endpoint, $0) }
+                if !isRunning, let reason = addresses.lazy.compactMap(Self.bindFailure).first {
+                    problems.append(
+                        "can't listen on \(endpoint): \(reason); stop what uses the port, or change it"
+                    )
+                }
             } catch is ConnectError {
                 continue  // `lookUpNames` reports it.
             } catch {
@@ -212,6 +295,18 @@ struct StartupCheck {
                     "\(endpoint) is not an address of this machine; listen on one that is, or on [::]"
                 )
             }
+        }
+    }
+
+    /// Binding without listening does not keep a server from binding the same port meanwhile.
+    private static func bindFailure(_ address: SocketAddress) -> String? {
+        let descriptor = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue), 0)
+        guard descriptor >= 0 else { return nil }
+        defer { close(descriptor) }
+        var isOn: Int32 = 1
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+        return address.withSockAddr {
+            bind(descriptor, $0, socklen_t($1)) == 0 ? nil : String(cString: strerror(errno))
         }
     }
 

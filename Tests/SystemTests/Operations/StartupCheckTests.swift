@@ -1,5 +1,6 @@
 import ProcessSupport
 import Foundation
+import TestSupport
 import Testing
 
 @Suite("kvserver check", .serialized)
@@ -47,6 +48,56 @@ struct StartupCheckTests {
         try bytes.write(to: identity)
         let damaged = try check(cluster.arguments(0))
         #expect(damaged.code == 1 && damaged.output.contains("identity is damaged"), "\(damaged)")
+    }
+
+    @Test("what stops a start after the log is read, and a port that another member has")
+    func laterProblems() async throws {
+        let cluster = try ProcessCluster(size: 1)
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        #expect(try check(cluster.arguments(0)).code == 0)
+        let second = try check(cluster.arguments(0) + ["--data-dir=\(cluster.folder.path)/other"])
+        #expect(second.code == 1 && second.output.contains("can't listen on"), "\(second)")
+        cluster.kill9(0)
+
+        let fence = URL(fileURLWithPath: cluster.dataDirectory(0) + "/fenced")
+        try Data(repeating: 7, count: 64).write(to: fence)
+        let damaged = try check(cluster.arguments(0))
+        #expect(damaged.code == 1 && damaged.output.contains("fenced"), "\(damaged)")
+    }
+
+    @Test(
+        "files that the server's user cannot open; a restore by root leaves none",
+        .enabled(if: getuid() == 0, "acting as another user takes root"))
+    func foreignFiles() throws {
+        let cluster = try ProcessCluster(size: 1)
+        let directory = cluster.dataDirectory(0)
+        // The build directory may be closed to other users.
+        let program = cluster.folder.path + "/kvserver"
+        try FileManager.default.copyItem(
+            atPath: ProcessCluster.program("kvserver").path, toPath: program)
+        try #require(mkdir(directory, 0o700) == 0 && chown(directory, 65_534, 65_534) == 0)
+        let backup = Repository.url("Tests/SystemTests/Released/00d0c9c/single.snap").path
+        let restore = try cluster.control(
+            "snapshot", "restore", backup, "--name=n0", "--data-dir", directory)
+        try #require(restore.code == 0, "\(restore)")
+        func checkAsOwner() throws -> (output: String, errors: String, code: Int32) {
+            try run(
+                "setpriv",
+                ["--reuid=65534", "--regid=65534", "--clear-groups", program, "check"]
+                    + cluster.arguments(0))
+        }
+        let whole = try checkAsOwner()
+        #expect(whole.code == 0 && whole.output.contains("is whole"), "\(whole)")
+        for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
+            let file = "\(directory)/\(name)"
+            try #require(chown(file, 0, 0) == 0 && chmod(file, 0o644) == 0)
+            let result = try checkAsOwner()
+            #expect(
+                result.code == 1 && result.output.contains("\(name) can't be opened"), "\(result)")
+            #expect(try check(cluster.arguments(0)).output.contains("repeat this check"))
+            try #require(chown(file, 65_534, 65_534) == 0)
+        }
     }
 
     @Test("what keeps a member from starting")

@@ -13,8 +13,14 @@ scenario() {
     serving 1 2 3
 
     example add
-    cluster=$(grep -oP '^ETCD_INITIAL_CLUSTER="\K[^"]+' logs/add)
-    member 4 --initial-cluster "$cluster" --initial-cluster-state existing
+    block added.yaml | sed 's,^data-dir:.*,data-dir: n4,' >n4.yaml
+    # The first round uses the manual's settings, and the second the printed ones.
+    # shellcheck disable=SC2154
+    if [ "$round" = 2 ]; then
+        sed -i '/^name:/d; /^initial-/d' n4.yaml
+        grep -E '^(name|initial-[a-z-]+): ' logs/add >>n4.yaml
+    fi
+    start n4 kvserver --config-file n4.yaml
     serving 4
     eventually prints "started, n4" kvctl member list
     kvctl member remove "$(member_id n4)"
