@@ -114,12 +114,15 @@ struct ClusterExaminer: Sendable {
         // A plain server may wait in silence for the rest of what it takes a TLS hello for.
         let isSecure: Bool = endpoint.isSecure ?? (tls != KVClientTLS())
         let hasTimedOut: Bool = took >= min(dialTimeout, callTimeout) * 0.9
-        guard error.kind == .unreachable, isSecure || !hasTimedOut else { return port(.silence) }
+        let mayBeHandshake: Bool = error.kind == .unreachable && (isSecure || !hasTimedOut)
+        // A busy member can take longer than the timeout to verify a password.
+        let mayBeLogin: Bool = error.kind == .timedOut && user != nil
+        guard mayBeHandshake || mayBeLogin else { return port(.silence) }
         let outcome = await ReadinessProbe.run(endpoint, limit: Self.probeWait, on: eventLoops)
         return switch outcome {
         case .noConnection: port(.noConnection)
         case .silent: port(.silence)
-        case .open: port(.handshake)
+        case .open: port(mayBeLogin ? .login : .handshake)
         case .starting(let reason): port(.starting, reason)
         }
     }

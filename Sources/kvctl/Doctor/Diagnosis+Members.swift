@@ -67,7 +67,7 @@ extension Diagnosis {
         case .otherMember: "is not the member that responds at its address"
         case .handshake: "runs, but the TLS or gRPC handshake fails"
         case .starting: "runs, but is still starting or waiting to bootstrap"
-        case .login: "runs, but requires a valid login"
+        case .login: "runs, but the login is missing or fails"
         }
     }
 

@@ -46,8 +46,9 @@ struct HealthGateTests {
     @Test("doctor reports a missing or wrong login", .needs(.etcdctl))
     func login() async throws {
         let cluster = try await ProcessCluster.withUsers(size: 1)
-        expectRunning(try cluster.control("doctor"), "requires a valid login")
-        expectRunning(try cluster.control("doctor", "--user=root:wrong"), "requires a valid login")
+        expectRunning(try cluster.control("doctor"), "login is missing or fails")
+        expectRunning(
+            try cluster.control("doctor", "--user=root:wrong"), "login is missing or fails")
     }
 
     @Test("doctor reports TLS on one side only")
