@@ -10,7 +10,9 @@ struct HealthGateTests {
     func alarm() async throws {
         let harness = try await KvctlHarness()
         let alarm = AlarmRequest(action: .activate, member: 0, kind: .noSpace)
-        _ = try await harness.client.call(.alarm, alarm.encode())
+        try await eventually("the cluster version allows alarms") {
+            (try? await harness.client.call(.alarm, alarm.encode())) != nil
+        }
         let result = try harness.kvctl("endpoint", "health")
         #expect(result.code == 1 && result.errors.contains("Active Alarm(s): NOSPACE"), "\(result)")
         #expect(try harness.kvctl("endpoint", "health", "--ignore-alarms").code == 0)
