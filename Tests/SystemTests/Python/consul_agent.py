@@ -99,7 +99,9 @@ def access(martlet):
     assert api.get("agent/self").status == api.get("agent/self?token=wrong").status == 403
     assert api.call("PUT", "agent/service/register", {"Name": "x"}).status == 403
     assert api.get("agent/self", X_Consul_Token="secret", Host="consul.example:8500").status == 200
-    assert api.get("agent/self", Authorization="Bearer secret").status == api.get("/health").status == 200
+    assert api.get("agent/self", Authorization="Bearer secret").status == 200
+    # The previous run's lease holds a key under svc/, so this user cannot renew it, and waits for its expiry.
+    assert wait_for(lambda: api.get("/health").status == 200)
     api.put("kv/app/a?token=secret", "0")
     waiting = api.block("kv/app/a?token=secret", api.get("kv/app/a?token=secret").index)
     api.put("kv/app/a?flags=1&token=secret", "1")
@@ -146,6 +148,7 @@ def outages(martlet):
     assert restored.index > 10**9 and restored.json == known.json
     assert wait_for(lambda: "late" in a.get("catalog/services").json)
     martlet.start_agent("b", "--consul-api")
+    assert wait_for(lambda: c.get("catalog/services").status == 200)
     assert wait_for(lambda: {"web", "db"} <= set(c.get("catalog/services").json))
 
 
