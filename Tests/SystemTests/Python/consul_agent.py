@@ -151,6 +151,17 @@ def outages(martlet):
     assert wait_for(lambda: c.get("catalog/services").status == 200)
     assert wait_for(lambda: {"web", "db"} <= set(c.get("catalog/services").json))
 
+    # A second restore of that backup changes the revision only a little.
+    for name in "b", "a", "c", "store":
+        martlet.stop(name)
+    shutil.rmtree(martlet.directory / "data")
+    martlet.kvctl("snapshot", "restore", backup, "--name", "default", "--data-dir", martlet.directory / "data",
+                  "--initial-cluster", f"default={martlet.peer}", "--bump-revision", str(restored.index + 1000))
+    martlet.start_store()
+    martlet.start_agent("a", "--consul-api")
+    assert wait_for(lambda: a.get("health/service/web").index > restored.index + 1000)
+    assert [entry["Service"]["Service"] for entry in a.get("health/service/web").json] == ["web"]
+
 
 def main(scenario, programs, *ports):
     with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:

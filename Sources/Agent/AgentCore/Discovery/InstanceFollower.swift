@@ -1,3 +1,4 @@
+import EtcdMessages
 import FileAccess
 import KVClient
 import KVDiscovery
@@ -17,8 +18,9 @@ actor InstanceFollower {
     private let settings: AgentSettings
     private let log: Logger
     private let cache: LastGoodCopy
-    /// The revision of the cached instances, which reveals a restore across a restart.
+    /// The revision and the cluster of the cached instances, which reveal a restore across a restart.
     private let revisionPath: String
+    private let clusterPath: String
     private(set) var known: KnownInstances
     /// The services that have changed since the observer was last called.
     private var unreported: Set<String> = []
@@ -32,6 +34,7 @@ actor InstanceFollower {
         self.log = log
         cache = LastGoodCopy(path: settings.stateFolder + "/instances", keys: settings.instances)
         revisionPath = settings.stateFolder + "/instances-revision"
+        clusterPath = settings.stateFolder + "/instances-cluster"
         known = KnownInstances(keys: settings.instances)
     }
 
@@ -63,6 +66,7 @@ actor InstanceFollower {
 
     private func follow(events: @escaping @Sendable ([Etcd.Event]) async -> Void) async {
         for await notice in client.followForever(settings.instances.prefix, log: log) {
+            var cluster: UInt64?
             switch notice {
             case .interrupted(let error):
                 if error.mayPass {
@@ -73,14 +77,16 @@ actor InstanceFollower {
                 loadCache()
             case .state(_, let revision):
                 loadCache()
-                if known.isRestore(revision: revision) { beginRecovery() }
+                cluster = try? await client.range(.keys(.key(settings.instances.prefix))).header
+                    .clusterID
+                if known.isRestore(revision: revision, of: cluster) { beginRecovery() }
             case .changes(let changes, _): Task { await events(changes) }
             case .resumed: break
             }
-            let (earlierFaults, earlierRevision) = (faults, known.revision)
-            report(known.take(notice))
+            let (earlierFaults, earlier) = (faults, (known.revision, known.clusterID))
+            report(known.take(notice, of: cluster))
             for fault in faults where !earlierFaults.contains(fault) { log.error("\(fault)") }
-            if known.revision != earlierRevision { scheduleCacheWrite() }
+            if (known.revision, known.clusterID) != earlier { scheduleCacheWrite() }
         }
     }
 
@@ -98,8 +104,12 @@ actor InstanceFollower {
 
     private func loadCache() {
         guard known.source == .nothing, let instances = cache.read() else { return }
-        let digits = (try? FileBytes.read(revisionPath, maxBytes: 32)) ?? []
-        known.load(cached: instances, revision: Int64(String(decoding: digits, as: UTF8.self)) ?? 0)
+        func text(_ path: String) -> String {
+            String(decoding: (try? FileBytes.read(path, maxBytes: 32)) ?? [], as: UTF8.self)
+        }
+        known.load(
+            cached: instances, revision: Int64(text(revisionPath)) ?? 0,
+            of: UInt64(text(clusterPath), radix: 16))
     }
 
     private func scheduleCacheWrite() {
@@ -116,5 +126,7 @@ actor InstanceFollower {
         pendingCacheWrite = nil
         guard (try? cache.keep(known.all)) != nil else { return }
         try? AtomicFile.write(Array("\(known.revision)".utf8), to: revisionPath, isSynced: false)
+        let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
+        try? AtomicFile.write(Array(cluster.utf8), to: clusterPath, isSynced: false)
     }
 }

@@ -12,7 +12,7 @@ struct KnownInstances: Sendable {
         case store
     }
 
-    /// A Martlet restore raises the revision by at least this much.
+    /// A restore raises the revision by at least this much by default.
     private static let restoreRevisionGap: Int64 = 1_000_000_000
 
     private(set) var directory: ServiceDirectory
@@ -20,6 +20,8 @@ struct KnownInstances: Sendable {
     private(set) var source: Source = .nothing
     /// The view includes every change up to this revision.
     private(set) var revision: Int64 = 0
+    /// The cluster that the view comes from; nil if it is unknown, as in the cache of an older release.
+    private(set) var clusterID: UInt64?
     /// The number of keys under the prefix at that revision.
     private(set) var keyCount: Int64 = 0
     /// Why the view may be stale; nil while the watch runs.
@@ -45,19 +47,26 @@ struct KnownInstances: Sendable {
 
     var all: [ServiceInstance] { directory.names.flatMap(directory.instances(of:)) }
 
-    /// Whether the store's state at this revision is not a continuation of the view.
-    func isRestore(revision next: Int64) -> Bool {
-        revision > 0 && (next < revision || next - revision >= Self.restoreRevisionGap)
+    /// Whether the store's state at this revision is not a continuation of the view. The revision alone
+    /// misses a small bump, and a second restore of the same backup.
+    func isRestore(revision next: Int64, of cluster: UInt64? = nil) -> Bool {
+        if let cluster, let clusterID, cluster != clusterID { return true }
+        return revision > 0 && (next < revision || next - revision >= Self.restoreRevisionGap)
     }
 
-    mutating func load(cached instances: [ServiceInstance], revision: Int64) {
+    mutating func load(
+        cached instances: [ServiceInstance], revision: Int64, of cluster: UInt64? = nil
+    ) {
+        clusterID = cluster
         directory = ServiceDirectory(instances, keys: directory.keys)
         self.revision = revision
         source = .cache
     }
 
     /// Returns the names of the services that have changed.
-    mutating func take(_ notice: RangeNotice) -> Set<String> {
+    ///
+    /// - Parameter cluster: the cluster that a `state` comes from, if known.
+    mutating func take(_ notice: RangeNotice, of cluster: UInt64? = nil) -> Set<String> {
         switch notice {
         case .interrupted(let error):
             interruption = error
@@ -65,7 +74,7 @@ struct KnownInstances: Sendable {
         case .resumed:
             interruption = nil
             return []
-        case .state(let pairs, let revision): return replace(pairs, at: revision)
+        case .state(let pairs, let revision): return replace(pairs, at: revision, of: cluster)
         case .changes(let events, _): return apply(events)
         }
     }
@@ -76,16 +85,18 @@ struct KnownInstances: Sendable {
         return simulate(.delete, retained.values)
     }
 
-    private mutating func replace(_ pairs: [Etcd.KeyValue], at next: Int64) -> Set<String> {
+    private mutating func replace(_ pairs: [Etcd.KeyValue], at next: Int64, of cluster: UInt64?)
+        -> Set<String>
+    {
         let before = directory
-        if isRestore(revision: next) {
+        if isRestore(revision: next, of: cluster) {
             isRecovering = true
             for instance in all {
                 retained[.init(service: instance.service, id: instance.id)] = instance
             }
         }
         (source, revision, keyCount, interruption) = (.store, next, Int64(pairs.count), nil)
-        nodes = [:]
+        (clusterID, nodes) = (cluster, [:])
         for pair in pairs {
             noteNode(pair, isPresent: true)
             _ = release(pair.keyText)

@@ -1,0 +1,18 @@
+import KVClient
+import KVDiscovery
+import Testing
+
+@testable import AgentCore
+
+@Suite("The agent's view after a restore")
+struct RestoreDetectionTests {
+    @Test(
+        "recovers if the cluster is another one, whatever the revision",
+        arguments: [(UInt64?(8), true), (7, false), (nil, false)])
+    func otherCluster(cluster: UInt64?, isRestore: Bool) {
+        var known = KnownInstances(keys: InstanceKeys())
+        known.load(cached: [], revision: 100, of: 7)
+        _ = known.take(.state([], revision: 101), of: cluster)
+        #expect(known.isRecovering == isRestore)
+    }
+}
