@@ -1,3 +1,4 @@
+import FileAccess
 import FoundationEssentials
 import Glibc
 import Logging
@@ -83,7 +84,7 @@ actor Publisher {
     }
 
     private func place(_ contents: [String: [UInt8]]) async {
-        if reload != nil { try? Data().write(to: URL(filePath: marker)) }
+        if reload != nil { try? AtomicFile.write([], to: marker, isSynced: false) }
         var results: [String: ReloadGroup.Placing] = [:]
         // Newer contents may be published while a check runs.
         let files = files

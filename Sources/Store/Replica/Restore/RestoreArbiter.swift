@@ -195,8 +195,8 @@ package struct RestoreArbiter: Sendable {
 
     private var remedy: String {
         let discarding: String = """
-            writes with `kvctl snapshot save`, stop its members, move their data directories away, \
-            and start them with --initial-cluster-state=existing
+            writes with `kvctl snapshot save FILE --allow-fenced`, stop its members, move their data \
+            directories away, and start them with --initial-cluster-state=existing
             """
         guard !record.isEstablished else {
             return "Choose the cluster to keep. Save the other's \(discarding)"
