@@ -28,6 +28,8 @@ struct BoundsTests {
         "supportedVersion",
         // Drawn for each member, in `Scenario.priorities`.
         "placement.leaderPriority",
+        // Rejects a request before it touches any state; `LimitedUserTests` covers each kind.
+        "maxRequestBytes",
     ]
 
     @Test("each number that a member is set up with differs from world to world")
