@@ -22,6 +22,7 @@ package enum FileDestination: Equatable, Sendable {
             self = .standardOutput
             return
         }
+        try Self.checkLinks(toDirectory: Self.directory(of: path))
         var current: String = path
         var linkOwners: [uid_t] = []
         var status = stat()
@@ -38,6 +39,7 @@ package enum FileDestination: Equatable, Sendable {
             } else {
                 linkOwners.append(status.st_uid)
                 current = try Self.target(ofLink: current)
+                try Self.checkLinks(toDirectory: Self.directory(of: current))
                 exists = lstat(current.cPath, &status) == 0
             }
         }
@@ -65,6 +67,29 @@ package enum FileDestination: Equatable, Sendable {
     package static func directory(of path: String) -> String {
         guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return "./" }
         return String(decoding: path.utf8[...slash], as: UTF8.self)
+    }
+
+    /// Rejects a directory that is reached through an untrusted link, at any level.
+    package static func checkLinks(toDirectory path: String) throws(FileError) {
+        var checked: Set<[UInt]> = []
+        try checkLinks(toDirectory: path, checked: &checked)
+    }
+
+    private static func checkLinks(toDirectory path: String, checked: inout Set<[UInt]>)
+        throws(FileError)
+    {
+        let bytes: [UInt8] = path.rawBytes + [UInt8(ascii: "/")]
+        for end in bytes.indices.dropFirst() where bytes[end] == UInt8(ascii: "/") {
+            let name = String(rawBytes: bytes[..<end])
+            var (link, directory) = (stat(), stat())
+            guard lstat(name.cPath, &link) == 0, link.st_mode & S_IFMT == S_IFLNK, !isInProc(link),
+                stat(name.cPath, &directory) == 0,
+                checked.insert([link.st_dev, link.st_ino]).inserted
+            else { continue }
+            let next: String = try target(ofLink: name)
+            try check([link.st_uid], target: directory, at: next, name: name)
+            try checkLinks(toDirectory: next, checked: &checked)
+        }
     }
 
     /// Another user's link may lead only to that user's files. Otherwise anyone who can write to

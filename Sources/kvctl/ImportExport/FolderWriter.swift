@@ -4,7 +4,7 @@ import Glibc
 import Settings
 
 /// Writes the files of an export. A file that has its content already isn't touched, and links in
-/// the folder are followed: its owner made them, a key can't.
+/// the folder are followed as `FileDestination` allows; a key cannot make one.
 struct FolderWriter {
     private let root: [UInt8]
     /// Folders that are there; every key would ask for them again.
@@ -79,6 +79,9 @@ struct FolderWriter {
         _ path: [UInt8], mayReplaceFile: Bool
     ) throws(CommandFailure) {
         guard !folders.contains(path) else { return }
+        do { try FileDestination.checkLinks(toDirectory: String(rawBytes: path)) } catch {
+            throw FileIO.failure(error)
+        }
         if FileIO.withPath(path, { mkdir($0, 0o755) }) != 0 {
             guard errno == EEXIST else {
                 throw FileIO.failure("can't make the folder", String(rawBytes: path))

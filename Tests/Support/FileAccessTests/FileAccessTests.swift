@@ -104,6 +104,23 @@ import Testing
         #expect(try FileBytes.read(target, maxBytes: 1) == [2])
     }
 
+    @Test(
+        "another user's link to a directory is not followed, however it is reached",
+        .enabled(if: geteuid() == 0, "changing an owner takes root"))
+    func foreignDirectoryLink() throws {
+        let (target, link) = (directory + "/private", directory + "/foreign")
+        try #require(mkdir(target, 0o700) == 0 && symlink("private", link) == 0)
+        try #require(lchown(link, 65_534, 65_534) == 0)
+        try #require(symlink("foreign", directory + "/own") == 0 && symlink("own/f", path) == 0)
+        let names = [link + "/f", directory + "/own/f", path]
+        for name in names {
+            #expect(throws: FileError.self) { try AtomicFile.write([1], to: name, isSynced: false) }
+        }
+        #expect(access(target + "/f", F_OK) != 0)
+        try #require(chown(target, 65_534, 65_534) == 0)
+        for name in names { try AtomicFile.write([1], to: name, isSynced: false) }
+    }
+
     @Test("a pipe is written to or rejected, and never replaced")
     func pipe() throws {
         try #require(mkfifo(path, 0o600) == 0)
