@@ -15,6 +15,14 @@ extension TLSFile {
         }
     }
 
+    /// A running program must not wait for a pipe or a device: it would serve nobody meanwhile.
+    func checkReloadable() throws(TLSFileError) {
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG else { return }
+        throw TLSFileError(
+            cause: "\(title) is not a regular file", remedy: "put a file in its place")
+    }
+
     private func unreadable(_ code: Int32) -> TLSFileError {
         let remedy =
             switch code {

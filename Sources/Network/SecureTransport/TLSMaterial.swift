@@ -54,9 +54,22 @@ package struct TLSMaterial: Sendable {
     func reloaded(isServer: Bool) -> (material: TLSMaterial, errors: [TLSFileError]) {
         var errors: [TLSFileError] = []
         var next = contents
-        do { next.trusted = try Self.trusted(options) } catch { errors.append(error) }
-        do { next.revocations = try Self.revocations(options) } catch { errors.append(error) }
         do throws(TLSFileError) {
+            try options.authorities?.checkReloadable()
+            next.trusted = try Self.trusted(options)
+        } catch {
+            errors.append(error)
+        }
+        do throws(TLSFileError) {
+            try options.revocations?.checkReloadable()
+            next.revocations = try Self.revocations(options)
+        } catch {
+            errors.append(error)
+        }
+        do throws(TLSFileError) {
+            if case .files(let certificate, let key) = options.identity {
+                for file in [certificate, key] { try file.checkReloadable() }
+            }
             next.identity = try LoadedIdentity.load(options.identity)
             return (try TLSMaterial(next, options, isServer: isServer), errors)
         } catch {
