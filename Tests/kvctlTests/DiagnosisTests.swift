@@ -211,6 +211,8 @@ struct DiagnosisTests {
             let stops = found[0].remedies.filter { $0.command.contains("systemctl") }
             #expect(stops.map(\.host) == ["10.0.0.3", "10.0.0.1", "10.0.0.2"])
             #expect(stops.allSatisfy { $0.condition.contains("clients lose every write") })
+            #expect(
+                stops[0].condition.contains("This stops n3; to rejoin, move the data directory"))
             #expect(stops.dropFirst().allSatisfy { $0.condition.hasPrefix("only if") })
         }
         restored.responders[0].answer.report.unfencedMembers = [

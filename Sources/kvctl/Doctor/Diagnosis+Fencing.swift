@@ -53,27 +53,49 @@ extension Diagnosis {
             hasWinner
             ? "keep \(name(first)), which has a quorum, unless it was meant to be replaced"
             : "neither a quorum nor a fence decides between them, so choose one"
-        let backups: [Remedy] = [first, second].map {
-            Remedy(
-                "kvctl snapshot save \(String($0.id, radix: 16)).snap --allow-fenced --endpoints \($0.url)",
-                if: "first, to keep the writes of \(name($0))")
-        }
-        func stop(_ loser: ObservedCluster, if condition: String) -> [Remedy] {
-            let loss = "clients lose every write that only \(name(loser)) has acknowledged"
-            return loser.hosts.map { Remedy(disableCommand, on: $0, if: "\(condition); \(loss)") }
-        }
         return Finding(
             check: .fencing, verdict: .wrong,
             text: """
                 two clusters claim the same members, and each may have writes that the other \
                 lacks: \(summary(first)); \(summary(second)); \(verdict)
                 """,
-            remedies: backups + stop(second, if: "to keep \(name(first))")
+            remedies: [first, second].map(backup) + stop(second, if: "to keep \(name(first))")
                 + stop(
                     first,
                     if: hasWinner
                         ? "only if \(name(second)) was restored to replace it"
                         : "to keep \(name(second)) instead"))
+    }
+
+    /// Fenced clusters whose members still run where the examined one expects its own.
+    var fencedSources: [Finding] {
+        cluster.relatedClusters.filter(\.isFenced).map { old in
+            Finding(
+                check: .fencing, verdict: .wrong,
+                text: "\(Self.name(old)) at \(old.url) is fenced, but its members still run",
+                remedies: [Self.backup(of: old)]
+                    + Self.stop(old, if: "the restored cluster is to replace it"))
+        }
+    }
+
+    private static func backup(of cluster: ObservedCluster) -> Remedy {
+        Remedy(
+            """
+            kvctl snapshot save \(String(cluster.id, radix: 16)).snap --allow-fenced --endpoints \
+            \(cluster.url)
+            """, if: "first, to keep the writes of \(name(cluster))")
+    }
+
+    private static func stop(_ loser: ObservedCluster, if condition: String) -> [Remedy] {
+        loser.machines.map { host, names in
+            Remedy(
+                disableCommand, on: host,
+                if: """
+                    \(condition); clients lose every write that only \(name(loser)) has acknowledged. \
+                    This stops \(names.joined(separator: ", ")); to rejoin, move the data directory away \
+                    and enable the service with initial-cluster-state: existing
+                    """)
+        }
     }
 
     private static func name(_ cluster: ObservedCluster) -> String {

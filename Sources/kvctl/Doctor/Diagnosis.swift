@@ -11,6 +11,7 @@ struct Diagnosis {
         guard !cluster.members.isEmpty else { return [nobodyAnswers] }
         guard !isSuperseded else { return superseded }
         guard splits.isEmpty else { return restore + splits }
+        guard fencedSources.isEmpty else { return findings(.quorum) + fencedSources + fencing }
         return Finding.Check.allCases.flatMap(findings)
     }
 

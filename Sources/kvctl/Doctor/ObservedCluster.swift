@@ -28,13 +28,20 @@ struct ObservedCluster: Sendable {
     /// enough.
     var hasQuorum: Bool { isServing && respondingVoterCount > voterCount / 2 }
 
-    /// The machines of the members that respond.
-    var hosts: [String] {
-        var seen: Set<String> = []
-        return responders.map { endpoint, answer in
-            let member = members.first { $0.id == answer.status.header.memberID }
-            return member.flatMap { MemberState(member: $0).host } ?? endpoint.host
-        }.filter { seen.insert($0).inserted }
+    /// The machines of the members that respond, each with the names of those members.
+    var machines: [(host: String, names: [String])] {
+        var found: [(host: String, names: [String])] = []
+        for (endpoint, answer) in responders {
+            let member: MemberState? = members.first { $0.id == answer.status.header.memberID }
+                .map { MemberState(member: $0) }
+            let (host, name) = (member?.host ?? endpoint.host, member?.name ?? endpoint.description)
+            if let index = found.firstIndex(where: { $0.host == host }) {
+                found[index].names.append(name)
+            } else {
+                found.append((host, [name]))
+            }
+        }
+        return found
     }
 
     /// Whether this cluster was restored with `--fence`, and has yet to fence the other's members.

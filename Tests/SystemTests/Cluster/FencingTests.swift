@@ -63,6 +63,9 @@ struct FencingTests {
         #expect(try cluster.control("put", "k", "new", on: 2).code == 0)
         let advice = try cluster.control("doctor", on: 0).output
         #expect(advice.contains("To lift the fence") && !advice.contains("member replace"))
+        let both = try cluster.control("doctor").output
+        #expect(both.contains("is fenced, but its members still run"), "\(both)")
+        #expect(both.contains("This stops n0, n1") && !both.contains("isn't this cluster's"))
         // The fenced members come first among the endpoints.
         let current = cluster.dataDirectory(2) + ".snap"
         #expect(try cluster.control("snapshot", "save", current).code == 0)
