@@ -1,3 +1,4 @@
+import ClientCommand
 import FoundationEssentials
 import JSONCoding
 import KVClient
@@ -6,7 +7,7 @@ extension Printer {
     /// A change that has nothing to tell but that it is made.
     func done(_ text: String, _ header: Etcd.ResponseHeader) -> [UInt8] {
         switch format {
-        case .simple, .table: Array((text + "\n").utf8)
+        case .simple, .table: TerminalLines.bytes([text])
         case .json: jsonLine(.object([("header", Self.json(header))]))
         }
     }
@@ -14,7 +15,7 @@ extension Printer {
     /// All users, or all roles.
     func names(_ kind: String, _ names: [String], _ header: Etcd.ResponseHeader) -> [UInt8] {
         switch format {
-        case .simple, .table: Array(names.map { $0 + "\n" }.joined().utf8)
+        case .simple, .table: TerminalLines.bytes(names)
         case .json:
             jsonLine(
                 JSONObject {
@@ -26,7 +27,9 @@ extension Printer {
 
     func user(_ name: String, _ user: Etcd.UserGetResponse) -> [UInt8] {
         guard format != .json else { return names("roles", user.roles, user.header) }
-        return Array("User: \(name)\nRoles:\(user.roles.map { " " + $0 }.joined())\n".utf8)
+        return TerminalLines.bytes([
+            "User: \(name)", "Roles:" + user.roles.map { " " + $0 }.joined(),
+        ])
     }
 
     /// - Parameter roles: the user's roles, in order.
@@ -35,7 +38,8 @@ extension Printer {
     ) -> [UInt8] {
         let named = zip(user.roles, roles)
         guard format == .json else {
-            return Array("User: \(name)\n".utf8) + named.flatMap { Array("\n".utf8) + role($0, $1) }
+            return TerminalLines.bytes(["User: \(name)"])
+                + named.flatMap { Array("\n".utf8) + role($0, $1) }
         }
         return jsonLine(
             .object([
@@ -53,7 +57,7 @@ extension Printer {
                 }.json)
         }
         var text = TextBuilder()
-        text.line(Array("Role \(name)".utf8))
+        text.line("Role \(name)")
         text.line("KV Read:")
         for permission in role.perm where permission.permType != .write {
             text.line(Array("\t\(range(permission))".utf8))

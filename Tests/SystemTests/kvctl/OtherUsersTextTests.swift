@@ -41,6 +41,21 @@ struct OtherUsersTextTests {
         #expect(output == "PORT=2\nPORT=2\n")
     }
 
+    @Test("names of users and roles are escaped")
+    func names() async throws {
+        let harness = try await KvctlHarness()
+        let name = "a\u{1b}[2J\nb"
+        for command in [
+            ["role", "add", name], ["role", "get", name], ["role", "list"],
+            ["user", "add", name, "--no-password"], ["user", "get", name],
+        ] {
+            let result = try run(
+                ProcessCluster.program("kvctl").path,
+                ["--endpoints", harness.cluster.endpoints] + command)
+            #expect(result.output.contains(#"a\x1b[2J\nb"#), "\(command): \(result)")
+        }
+    }
+
     @Test("messages escape control characters and newlines, and data stays as it is")
     func messages() async throws {
         let harness = try await KvctlHarness()
