@@ -18,7 +18,7 @@ import SocketTransport
 /// A lone founder has nobody to ask. It listens for members that take it for one of theirs, who dial
 /// twice a second, and asks those.
 struct ClusterFounding {
-    private static let listeningTime = TimeAmount.seconds(1)
+    static let listeningTime = TimeAmount.seconds(1)
     private static let shortestPause = TimeAmount.milliseconds(100)
     private static let longestPause = TimeAmount.seconds(2)
 

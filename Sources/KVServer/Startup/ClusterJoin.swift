@@ -18,6 +18,10 @@ struct ClusterJoin {
         var restore: RestoreRecord?
     }
 
+    static let noOtherMember: StartupError = .settings(
+        "--initial-cluster-state is existing, but --initial-cluster names no other member",
+        remedy: "name the members as `kvctl member add` printed them")
+
     private static let pauseMicroseconds: UInt32 = 200_000
 
     private let peerURLs: [String]
@@ -43,11 +47,7 @@ struct ClusterJoin {
         for member in members where member.name != name {
             for url in member.urls { others.append(try Endpoint(url, flag: "--initial-cluster")) }
         }
-        guard !others.isEmpty else {
-            throw .settings(
-                "--initial-cluster-state is existing, but --initial-cluster names no other member",
-                remedy: "name the members as `kvctl member add` printed them")
-        }
+        guard !others.isEmpty else { throw Self.noOtherMember }
         self.others = others
         self.dialer = dialer
         self.logger = logger

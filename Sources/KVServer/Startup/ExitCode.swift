@@ -12,6 +12,15 @@ final class ExitCode: Sendable {
     /// Decides; later decisions change nothing.
     func set(_ code: Int32) { promise.succeed(code) }
 
+    /// Blocks until it is decided, but at most this long. Returns whether it is.
+    func isDecided(within limit: TimeAmount) -> Bool {
+        let loop: any EventLoop = promise.futureResult.eventLoop
+        let outcome: EventLoopPromise<Bool> = loop.makePromise()
+        promise.futureResult.whenSuccess { _ in outcome.succeed(true) }
+        loop.scheduleTask(in: limit) { outcome.succeed(false) }
+        return (try? outcome.futureResult.wait()) ?? false
+    }
+
     /// Blocks until it is decided.
     func wait() -> Int32 { (try? promise.futureResult.wait()) ?? 1 }
 }

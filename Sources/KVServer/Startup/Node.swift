@@ -147,7 +147,7 @@ final class Node: @unchecked Sendable {
         }
     }
 
-    /// Listens and joins the cluster.
+    /// Listens for peers and joins the cluster.
     ///
     /// - Throws: what `SocketListener` throws of an address that can't be bound; `StartupError` if the
     ///   settings are those of another member.
@@ -158,6 +158,10 @@ final class Node: @unchecked Sendable {
         peers.restore?.start()
         host.start()
         try peers.start(listeningOn: configuration.listenPeers, status: replica.status)
+    }
+
+    /// Listens for clients. To be called after `start`.
+    func serve() throws {
         try clients.listen(on: configuration.listenClients)
         try clients.listen(forHTTPOn: configuration.listenClientHTTP)
         try clients.monitoring.listen(on: configuration.listenMonitoring)

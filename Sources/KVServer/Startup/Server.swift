@@ -47,6 +47,7 @@ enum Server {
         }
         probes.waiting("the member is starting", after: slowStart)
         let boot = UInt64.random(in: .min ... .max)
+        let isUnused: Bool = hasUnusedDirectory(configuration)
         let (recovered, restore) = try recover(
             configuration, boot: boot, ports, probes, security, logger: logger)
         let (fence, fencingPlan) = try fencing(configuration, recovered.identity, restore)
@@ -60,6 +61,9 @@ enum Server {
                     logger: logger,
                     exit: exit)
             }.wait()
+            // Like a lone founder, it first listens for a cluster that knows it (`FoundingDoubt`).
+            let listensFirst: Bool =
+                isUnused && restore == nil && fencingPlan == nil && configuration.waitsForMembers
             try loop.submit {
                 ports.release()
                 probes.close()
@@ -68,7 +72,12 @@ enum Server {
                 }
                 node.resumeFencing(fence, plan: fencingPlan, dialer: security.dialer)
                 try node.start()
+                if !listensFirst { try node.serve() }
             }.wait()
+            if listensFirst {
+                if exit.isDecided(within: ClusterFounding.listeningTime) { Glibc.exit(exit.wait()) }
+                try loop.submit { try node.serve() }.wait()
+            }
         } catch {
             throw StartupError.listening(error)
         }
@@ -100,6 +109,14 @@ enum Server {
         }
         withExtendedLifetime(lock) {}
         Glibc.exit(code == ExitCode.restart ? ExitStatus.done.rawValue : code)
+    }
+
+    /// Whether the directory belongs to a member that has never run, as after a restore.
+    private static func hasUnusedDirectory(_ configuration: ServerConfiguration) -> Bool {
+        var disk: PosixDisk = PosixDisk(directory: configuration.dataDirectory)
+        defer { disk.closeAll() }
+        return DirectoryContent(configuration.dataDirectory) == .member
+            && (try? StartRecord.load(from: &disk))?.numbers.isEmpty == true
     }
 
     private static func lock(_ directory: String) throws(StartupError) -> DirectoryLock {

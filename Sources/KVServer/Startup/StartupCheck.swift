@@ -69,6 +69,7 @@ struct StartupCheck {
             add("member", "\(name), goes on with its data")
         } else if !configuration.isNewCluster {
             add("member", "\(name), joins the cluster of \(others.joined(separator: ", "))")
+            if others.isEmpty { problems.append("\(ClusterJoin.noOtherMember)") }
         } else if others.isEmpty {
             add("member", "\(name), makes a cluster of its own")
         } else {

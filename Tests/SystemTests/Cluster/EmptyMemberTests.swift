@@ -34,6 +34,37 @@ struct EmptyMemberTests {
         withExtendedLifetime(cluster) {}
     }
 
+    @Test("restored as a cluster of one, it stops before it serves a client")
+    func restoredAlone() async throws {
+        let cluster = try ProcessCluster(size: 3)
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        let (directory, file) = (cluster.dataDirectory(2), cluster.folder.path + "/backup")
+        try #require(try cluster.control("snapshot", "save", file).code == 0)
+        cluster.kill9(2)
+        try FileManager.default.removeItem(atPath: directory)
+        try await eventually("the others have a leader") {
+            try cluster.control("put", "k", "v", on: 0).code == 0
+        }
+        let restored = try cluster.control(
+            "snapshot", "restore", file, "--name", "n2", "--data-dir", directory,
+            "--initial-cluster", "n2=http://127.0.0.1:\(cluster.peerPorts[2])")
+        try #require(restored.code == 0, "\(restored.errors)")
+        let earlier = cluster.log(2).count
+        try cluster.start(2)
+        #expect(try await cluster.exitCode(2, limit: .seconds(15)) == 65)
+        #expect(!cluster.log(2).dropFirst(earlier).contains("info serving"), "\(cluster.log(2))")
+    }
+
+    @Test("kvserver check fails if it has no member to join")
+    func nobodyToJoin() throws {
+        let cluster = try ProcessCluster(size: 1)
+        let result = try run(
+            ProcessCluster.program("kvserver").path,
+            ["check", "--initial-cluster-state=existing"] + cluster.arguments(0))
+        #expect(result.code == 1 && result.output.contains("names no other member"))
+    }
+
     @Test("does not start if a file overrules the variables for joining", arguments: [true, false])
     func overruledVariables(isCheck: Bool) throws {
         let cluster = try ProcessCluster(size: 1)
