@@ -56,6 +56,18 @@ struct UserTests {
         return (cluster, leader, (leader + 1) % 3)
     }
 
+    @Test("a write that is validated again keeps its caller")
+    func revalidatedCaller() throws {
+        for caller in [nil, .impostor, TestCluster.alice] as [Principal?] {
+            let entry = Envelope.encode(
+                kind: .put, origin: Origin(member: 1, boot: 1, sequence: 1),
+                authRevision: caller?.provenAt ?? 0, user: caller?.name[...] ?? [], body: [])
+            let request = try #require(
+                ClientRequest(revalidating: Envelope(decoding: entry), id: 1))
+            #expect(request.principal == caller)
+        }
+    }
+
     @Test("staged values are protected before every member is upgraded", arguments: [UInt32(4), 5])
     func stagedValues(version: UInt32) throws {
         let cluster = try TestCluster(size: 3, seed: 3) { $0.rulesVersion = version }

@@ -93,9 +93,11 @@ extension ClientRequest {
         }
         var extras = EntryExtras(decoding: envelope.extras)
         extras.checkedRules = 0
+        // A caller with an invalid token has no name either, but must be told to log in again.
+        let isAnonymous: Bool = envelope.user.isEmpty && envelope.authRevision == 0
         self.init(
             id: id, kind: kind, body: [UInt8](envelope.body),
-            principal: envelope.user.isEmpty
+            principal: isAnonymous
                 ? nil : Principal(name: [UInt8](envelope.user), provenAt: envelope.authRevision),
             extras: extras.encode(), timeoutMicroseconds: nil)
     }
