@@ -238,7 +238,7 @@ extension ReleasedDataTests {
         // From the cache, while no member runs: shop-1 is drained.
         try await eventually(agent.errors) {
             let body = try ProcessCluster.probe(port, "/services/shop").body
-            return body.contains("8082") && body.contains(#""weight":7"#) && !body.contains("8081")
+            return body.contains(#"8081,"status":"maintenance""#) && body.contains(#""weight":7"#)
         }
         let registered = try ProcessCluster.probe(
             port, "/v1/agent/services?token=sample-token-0123456789"
