@@ -53,6 +53,23 @@ struct ScriptedWorldTests {
         #expect(victim.condition.isHalted)
     }
 
+    @Test("no disk rots that a stopped leader's uncommitted configuration needs")
+    func rotAfterRemoval() throws {
+        var scenario = Scenario()
+        scenario.members = 3
+        let world = World(seed: 1, scenario: scenario)
+        world.runUntil(4_000_000)
+        let leader = try #require(world.leadingMember)
+        let others = world.members.filter { $0 !== leader }
+        #expect(world.isMajorityWhole(without: others[0]))
+        let remaining = world.membership(at: leader).members.filter { $0.id != others[1].id }
+        let record = MembershipRecord(members: remaining, removedIDs: [others[1].id])
+        world.operatorCalls(.changeMembership, record.encode(), at: leader)
+        try #require(leader.process?.replica.configuration.voters.count == 2)
+        world.crash(leader, losesPower: false)
+        #expect(!world.isMajorityWhole(without: others[0]))
+    }
+
     @Test("the healed majority includes a member whose promotion is under way")
     func promotion() throws {
         var scenario = Scenario.steady(seed: 1)

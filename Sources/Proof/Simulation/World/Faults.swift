@@ -197,10 +197,11 @@ extension World {
     }
 
     /// Whether enough disks are left in every configuration that somebody goes by: some members may have been
-    /// removed.
-    private func isMajorityWhole(without victim: Member) -> Bool {
-        members.filter(\.isRunning).allSatisfy { member in
-            isMajorityWhole(of: member.process!.replica.configuration.voters, without: victim)
+    /// removed. A member that is down may be the only one that knows.
+    func isMajorityWhole(without victim: Member) -> Bool {
+        members.filter { $0 !== victim && !$0.condition.isHalted }.allSatisfy { member in
+            let known = member.process?.replica.configuration ?? configurations[member.id]
+            return known.map { isMajorityWhole(of: $0.voters, without: victim) } ?? true
         }
     }
 

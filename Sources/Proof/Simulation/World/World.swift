@@ -67,7 +67,7 @@ public final class World {
     var phase = Phase.faults
     lazy var installer = Installer(scenario)
     /// What each member went by when it was looked at last.
-    private var configurations: [MemberID: Configuration] = [:]
+    private(set) var configurations: [MemberID: Configuration] = [:]
     /// The members that were healed for good.
     var healed: [Int] = []
     var recovery: RecoveryWatch?
