@@ -1,3 +1,4 @@
+import EtcdWire
 import DurableLog
 import KVCore
 import RaftCore
@@ -68,6 +69,22 @@ struct ScriptedWorldTests {
         try #require(leader.process?.replica.configuration.voters.count == 2)
         world.crash(leader, losesPower: false)
         #expect(!world.isMajorityWhole(without: others[0]))
+    }
+
+    @Test("no member is lost while a request to remove another is under way")
+    func lossDuringRemoval() throws {
+        var scenario = Scenario()
+        scenario.members = 3
+        let world = World(seed: 1, scenario: scenario)
+        world.runUntil(4_000_000)
+        let leader = try #require(world.leadingMember)
+        let others = world.members.filter { $0 !== leader }
+        #expect(world.mayLose(others[0]))
+        var body: [UInt8] = []
+        WireWriter.appendUInt64(1, others[1].id, to: &body)
+        world.operatorCalls(.member(.remove), body, at: others[1])
+        try #require(leader.process?.replica.configuration.voters.count == 3)
+        #expect(!world.mayLose(others[0]))
     }
 
     @Test("the healed majority includes a member whose promotion is under way")

@@ -33,6 +33,8 @@ struct Clients {
     private var nextID: UInt64
     /// Operators' requests, which no oracle judges.
     private(set) var operatorRequests: Set<RequestID> = []
+    /// Unanswered requests to change the membership, with their deadlines.
+    var membershipRequests: [RequestID: Microseconds] = [:]
     private var loginRandom: RandomStream
 
     /// Who may do everything, whatever passwords change.

@@ -433,6 +433,10 @@ extension World {
         guard phase != .faults || end < scenario.faultMicroseconds else { return }
         let request = ClientRequest(
             id: clients.nextOperatorRequest(), kind: kind, body: body, principal: Clients.root)
+        switch kind {
+        case .member, .changeMembership: clients.membershipRequests[request.id] = end
+        default: break
+        }
         deliver(.requests([request]), to: member)
     }
 }

@@ -123,7 +123,10 @@ extension World {
     func answered(
         _ request: RequestID, _ result: Result<[UInt8], RequestFailure>, by member: Member
     ) {
-        if clients.operatorRequests.contains(request) { return }
+        if clients.operatorRequests.contains(request) {
+            clients.membershipRequests[request] = nil
+            return
+        }
         if recovery?.isProbe(request) ?? false {
             recovery?.answered(request, result, refusals: dueRefusals)
             return

@@ -130,9 +130,11 @@ extension World {
     /// its disk, and those that remain may be no majority of the one before. A majority stays in each
     /// configuration that a member goes by, committed or not: who has the newest log may be the only
     /// one to have it, and then needs the votes that it names. While founders become voters one by one, two
-    /// of them need each other.
+    /// of them need each other. A request to change the voters may wait at any member, so nobody is
+    /// lost until it has ended.
     func mayLose(_ victim: Member) -> Bool {
         guard let leader = leadingMember,
+            clients.membershipRequests.values.allSatisfy({ $0 < now }),
             leader.process!.replica.configurationIndex <= leader.process!.replica.appliedIndex,
             !membership(at: leader).members.contains(where: { $0.role == .staging }),
             members.allSatisfy({ $0.isRunning || $0.condition.isHalted })
