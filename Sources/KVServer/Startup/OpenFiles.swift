@@ -1,4 +1,4 @@
-import Glibc
+import ServiceProcess
 
 /// The process's limit of open files, and what of it clients may use.
 ///
@@ -8,8 +8,6 @@ struct OpenFiles: Sendable {
     /// Kept back for the log, snapshots and the other members: some thirty files are open in the
     /// worst case seen, a link to each member more.
     private static let usualReserve = 128
-    /// More than this is never asked for: the kernel's own tables grow with it.
-    private static let mostWanted: rlim_t = 1 << 20
 
     /// The limit in force.
     let limit: Int
@@ -19,20 +17,8 @@ struct OpenFiles: Sendable {
     /// the lowest free number, so as many files are open then.
     var clientCeiling: Int32 { Int32(clamping: limit - reserve) }
 
-    /// Raises the soft limit as far as the hard one allows. Shells and systemd leave it at 1,024 for
-    /// the sake of programs that use `select`, which this one doesn't.
-    static func raiseLimit() -> OpenFiles {
-        var limits = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits) == 0 else {
-            return OpenFiles(limit: 1_024)
-        }
-        let former = limits.rlim_cur
-        limits.rlim_cur = max(former, min(limits.rlim_max, mostWanted))
-        if setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits) != 0 {
-            limits.rlim_cur = former
-        }
-        return OpenFiles(limit: Int(clamping: limits.rlim_cur))
-    }
+    /// Raises the soft limit as far as the hard one allows.
+    static func raiseLimit() -> OpenFiles { OpenFiles(limit: OpenFileLimit.raise()) }
 
     /// What an operator is told when a client is turned away.
     var remedy: String {

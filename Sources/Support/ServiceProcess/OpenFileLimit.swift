@@ -1,0 +1,19 @@
+import Glibc
+
+/// The process's limit of open files.
+package enum OpenFileLimit {
+    /// More than this is never asked for: the kernel's own tables grow with it.
+    private static let mostWanted: rlim_t = 1 << 20
+    private static let usualSoftLimit: Int = 1_024
+
+    /// Raises the soft limit as far as the hard one allows, and returns the limit in force. Shells
+    /// and systemd leave it at 1,024 for the sake of programs that use `select`, which ours don't.
+    package static func raise() -> Int {
+        let resource: __rlimit_resource_t = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        var limits: rlimit = rlimit()
+        guard getrlimit(resource, &limits) == 0 else { return usualSoftLimit }
+        let former: rlim_t = limits.rlim_cur
+        limits.rlim_cur = max(former, min(limits.rlim_max, mostWanted))
+        return Int(clamping: setrlimit(resource, &limits) == 0 ? limits.rlim_cur : former)
+    }
+}
