@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClientCommand
+import FoundationEssentials
 import Glibc
 import AgentCore
 import KVClient
@@ -113,10 +114,16 @@ struct RunCommand: AsyncParsableCommand {
             log.notice("received SIGHUP; changed files are reloaded automatically")
         }
         defer { hangups.cancel() }
+        let fileLimit: Int = OpenFileLimit.raise()
         let client = try connection.makeClient(program: "kvagent")
         let settings = try settings(client)
         let loops = MultiThreadedEventLoopGroup.singleton
-        let agent = Agent(client, settings, on: loops, log: log)
+        // Counted now, when the event loops have their descriptors.
+        let openFiles: [String]? = try? FileManager.default.contentsOfDirectory(
+            atPath: "/proc/self/fd")
+        let descriptors: DescriptorShares = DescriptorShares(
+            limit: fileLimit, openAtStart: openFiles?.count ?? 0)
+        let agent = Agent(client, settings, descriptors, on: loops, log: log)
         if try await once.run(agent, directory: config) { return await client.shutdown() }
         let working = Task { try await agent.run() }
         let signals = SignalWatch(signals: [SIGTERM, SIGINT]) { _ in working.cancel() }

@@ -32,14 +32,15 @@ package actor Agent {
     private let sources: DefinitionSources
     private let dns: DNSResolver
     nonisolated let instances: InstanceFollower
+    nonisolated let clients: ClientBudget
     /// Nil unless the Consul API is enabled.
     nonisolated let consul: ConsulAPI?
     private var hasStoredInstances: Bool = false
 
     /// An agent that has not begun.
     package init(
-        _ client: KVClient, _ settings: AgentSettings, on eventLoops: any EventLoopGroup,
-        log: Logger
+        _ client: KVClient, _ settings: AgentSettings, _ descriptors: DescriptorShares,
+        on eventLoops: any EventLoopGroup, log: Logger
     ) {
         self.client = client
         self.settings = settings
@@ -49,13 +50,16 @@ package actor Agent {
         let registrar = Registrar(
             client, settings.instances, memory: LeaseMemory(path: settings.stateFolder + "/lease"),
             ttlSeconds: settings.ttlSeconds, log: log)
-        let monitor = HealthMonitor(machine, CheckRunner(on: eventLoops), log: log) {
+        clients = ClientBudget(descriptors, log: log)
+        let monitor = HealthMonitor(
+            machine, CheckRunner(on: eventLoops), clients: clients, log: log
+        ) {
             await registrar.publish($0, areAll: $1)
         }
         let templates = TemplateEngine(
             client, on: machine, labels: settings.labels, stateFolder: settings.stateFolder,
             log: log)
-        let ports = PortKeeper(machine, on: eventLoops, log: log)
+        let ports = PortKeeper(machine, clients, on: eventLoops, log: log)
         self.registrar = registrar
         self.monitor = monitor
         self.templates = templates
@@ -184,7 +188,9 @@ package actor Agent {
     private func serveDNS() async {
         guard let (host, port) = settings.dns else { return }
         await serve("DNS", host, port) {
-            let server = try await DNSServer.open(host: host, port: port, on: self.eventLoops) {
+            let server = try await DNSServer.open(
+                host: host, port: port, self.clients, on: self.eventLoops
+            ) {
                 await self.dns.answer($0, self.instances.known)
             }
             await server.run()

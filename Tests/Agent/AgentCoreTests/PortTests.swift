@@ -44,8 +44,10 @@ import Testing
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let gate = DispatchSemaphore(value: 0)
         loops.next().execute { gate.wait() }
+        let log = Logger(label: "test")
+        let clients = ClientBudget(DescriptorShares(limit: 1_024, openAtStart: 0), log: log)
         let keeper = PortKeeper(
-            .init(node: "n1", address: "127.0.0.1"), on: loops, log: Logger(label: "test"))
+            .init(node: "n1", address: "127.0.0.1"), clients, on: loops, log: log)
         let opening = Task { await keeper.replace([PortDefinition(service: "web", port: 0)]) }
         let deadline = ContinuousClock.now + .seconds(5)
         while await keeper.status.isEmpty, .now < deadline { await Task.yield() }

@@ -20,4 +20,9 @@ struct ConsulAPITests {
 
     @Test("bad input and rejected records affect nothing else", arguments: ["invalid", "rejected"])
     func input(scenario: String) throws { try check("agent_input.py", scenario) }
+
+    @Test(
+        "clients cannot take the descriptors that checks need",
+        arguments: ["soft_limit", "hard_limit", "new_checks"])
+    func descriptors(scenario: String) throws { try check("agent_descriptors.py", scenario) }
 }

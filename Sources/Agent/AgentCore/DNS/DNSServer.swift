@@ -15,13 +15,15 @@ package struct DNSServer: Sendable {
     package typealias Answer = @Sendable (DNSQuestion) async -> DNSAnswer
 
     private let find: Answer
+    private let clients: ClientBudget
     private let datagrams:
         NIOAsyncChannel<AddressedEnvelope<ByteBuffer>, AddressedEnvelope<ByteBuffer>>
     private let streams: NIOAsyncChannel<NIOAsyncChannel<ByteBuffer, ByteBuffer>, Never>
 
     /// Takes the port, for both.
     package static func open(
-        host: String, port: Int, on eventLoops: any EventLoopGroup, answer: @escaping Answer
+        host: String, port: Int, _ clients: ClientBudget, on eventLoops: any EventLoopGroup,
+        answer: @escaping Answer
     ) async throws -> DNSServer {
         let address = try ListenAddress.first(host: host, port: port)
         let datagrams = try await DatagramBootstrap(group: eventLoops)
@@ -34,7 +36,7 @@ package struct DNSServer: Sendable {
                 }
             }
         let taken = datagrams.channel.localAddress ?? address
-        let streams = try await ServerBootstrap.listener(on: eventLoops)
+        let streams = try await ServerBootstrap.listener(on: eventLoops, clients)
             .bind(to: taken) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
@@ -42,12 +44,12 @@ package struct DNSServer: Sendable {
                         ByteToMessageHandler(LengthFieldBasedFrameDecoder(lengthFieldLength: .two)))
                     try pipeline.addHandler(LengthFieldPrepender(lengthFieldLength: .two))
                     try pipeline.addHandler(IdleStateHandler(readTimeout: idleLimit))
-                    try pipeline.addHandler(IdleEnd())
+                    try pipeline.addHandler(IdleEnd(isAdmitted: clients.isAdmitted(channel)))
                     return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(
                         wrappingChannelSynchronously: channel)
                 }
             }
-        return DNSServer(find: answer, datagrams: datagrams, streams: streams)
+        return DNSServer(find: answer, clients: clients, datagrams: datagrams, streams: streams)
     }
 
     /// The port that was taken.
@@ -82,6 +84,8 @@ package struct DNSServer: Sendable {
                                     return
                                 }
                                 try await out.write(answer)
+                                // Beyond the ceiling, a connection serves one query.
+                                guard clients.isAdmitted(connection.channel) else { return }
                             }
                         }
                     }

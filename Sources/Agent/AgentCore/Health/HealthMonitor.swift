@@ -19,6 +19,7 @@ package actor HealthMonitor {
 
     private let machine: ServiceDefinition.Machine
     private let runner: CheckRunner
+    private let clients: ClientBudget?
     private let log: Logger
     private let publish: Publish
     private var services: [Place: Watched] = [:]
@@ -32,13 +33,14 @@ package actor HealthMonitor {
     package typealias Publish =
         @Sendable (_ instances: [ServiceInstance], _ areAll: Bool) async -> Void
 
-    /// A monitor without services.
+    /// A monitor without services. It reserves the descriptors for its checks from `clients`.
     package init(
-        _ machine: ServiceDefinition.Machine, _ runner: CheckRunner, log: Logger,
-        publish: @escaping Publish
+        _ machine: ServiceDefinition.Machine, _ runner: CheckRunner, clients: ClientBudget? = nil,
+        log: Logger, publish: @escaping Publish
     ) {
         self.machine = machine
         self.runner = runner
+        self.clients = clients
         self.log = log
         self.publish = publish
     }
@@ -76,6 +78,7 @@ package actor HealthMonitor {
     /// Replaces the services. What didn't change goes on undisturbed.
     package func watch(_ definitions: [ServiceDefinition], _ coverage: Coverage) async {
         self.coverage = coverage
+        clients?.reserve(for: definitions.flatMap(\.checks))
         let now = ContinuousClock.now
         let places = definitions.map(\.place)
         let wanted = Set(places)

@@ -12,16 +12,19 @@ package actor PortKeeper {
 
     private let machine: ServiceDefinition.Machine
     private let eventLoops: any EventLoopGroup
+    private let clients: ClientBudget
     private let log: Logger
     private var ports: [Int: Open] = [:]
     private var directory: ServiceDirectory?
 
     /// A keeper without ports.
     package init(
-        _ machine: ServiceDefinition.Machine, on eventLoops: any EventLoopGroup, log: Logger
+        _ machine: ServiceDefinition.Machine, _ clients: ClientBudget,
+        on eventLoops: any EventLoopGroup, log: Logger
     ) {
         self.machine = machine
         self.eventLoops = eventLoops
+        self.clients = clients
         self.log = log
     }
 
@@ -38,7 +41,7 @@ package actor PortKeeper {
             // Registered before binding suspends, so that `heard` reaches it meanwhile.
             ports[definition.port] = open
             do {
-                open.channel = try await port.open(on: eventLoops)
+                open.channel = try await port.open(on: eventLoops, clients)
             } catch {
                 open.trouble = "the port can't be taken: \(error)"
                 log.error(

@@ -31,15 +31,21 @@ package final class ServicePort: Sendable {
     }
 
     /// Takes the port.
-    package func open(on eventLoops: any EventLoopGroup) async throws -> any Channel {
-        try await ServerBootstrap.listener(on: eventLoops)
+    package func open(
+        on eventLoops: any EventLoopGroup, _ clients: ClientBudget
+    ) async throws -> any Channel {
+        // Each client also needs a connection to an instance.
+        try await ServerBootstrap.listener(on: eventLoops, clients, descriptorsEach: 2)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             // Nothing is read before somebody is there to take it.
             .childChannelOption(.autoRead, value: false)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(OnceActive(self.begin))
+                    try channel.pipeline.syncOperations.addHandler(
+                        OnceActive {
+                            clients.isAdmitted($0) ? self.begin($0) : $0.close(promise: nil)
+                        })
                 }
             }
             .bind(to: ListenAddress.first(host: definition.host, port: definition.port)).get()

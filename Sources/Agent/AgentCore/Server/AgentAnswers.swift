@@ -10,13 +10,13 @@ struct AgentAnswers: Sendable {
 
     private static let reportPath = "/v1/agent/check/"
     private static let reportActions: [String] = ["pass", "warn", "fail", "update"]
+    private static let monitoringPaths: [String] = ["/health", "/metrics", "/status"]
 
     let agent: Agent
 
     func answer(_ request: NIOHTTPServerRequestFull) async -> Answer {
         let (path, query) = Self.split(request.head.uri)
-        let action = path.suffix(after: Self.reportPath)?.prefix { $0 != "/" }
-        if let action, Self.reportActions.contains(String(action)) {
+        if Self.isReport(path) {
             guard request.head.method == .PUT else {
                 return .refusal(.methodNotAllowed, "reports of checks are sent with PUT")
             }
@@ -57,6 +57,23 @@ struct AgentAnswers: Sendable {
                 "there is /health, /metrics, /prometheus, /prometheus/NAME, /services, /services/NAME, /status"
             )
         }
+    }
+
+    /// Answers the only request of a connection beyond the clients' ceiling. A refused report would
+    /// fail a healthy service's TTL check, and a refused probe would get the agent restarted.
+    func answerOverflow(_ request: NIOHTTPServerRequestFull) async -> Answer {
+        let path: String = Self.split(request.head.uri).path
+        if Self.isReport(path) || Self.monitoringPaths.contains(path) {
+            return await answer(request)
+        }
+        let reason: String = "too many connections: \(agent.clients.shares.remedy)"
+        return path.hasPrefix(ConsulRequest.root)
+            ? Answer(text: reason, .tooManyRequests) : .refusal(.tooManyRequests, reason)
+    }
+
+    private static func isReport(_ path: String) -> Bool {
+        guard let rest = path.suffix(after: reportPath) else { return false }
+        return reportActions.contains(String(rest.prefix { $0 != "/" }))
     }
 
     private static func split(_ uri: String) -> (path: String, query: String) {

@@ -16,13 +16,17 @@ package struct AgentServer: Sendable {
 
     private let listener: NIOAsyncChannel<Connection, Never>
     private let answers: AgentAnswers
+    private let clients: ClientBudget
 
     /// Takes the port; who asks is answered once `run` is called.
     package static func open(
         host: String, port: Int, _ agent: Agent, on eventLoops: any EventLoopGroup
     ) async throws -> AgentServer {
         let maxBodyBytes = agent.consul == nil ? maxBodyBytes : maxConsulBodyBytes
-        let listener = try await ServerBootstrap.listener(on: eventLoops)
+        let clients: ClientBudget = agent.clients
+        let listener =
+            try await ServerBootstrap
+            .listener(on: eventLoops, clients, overflowSlots: clients.shares.overflowSlots)
             .serverChannelOption(.backlog, value: 4_096)
             .bind(to: ListenAddress.first(host: host, port: port)) { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -31,11 +35,12 @@ package struct AgentServer: Sendable {
                     try pipeline.addHandler(
                         NIOHTTPServerRequestAggregator(maxContentLength: maxBodyBytes))
                     try pipeline.addHandler(IdleStateHandler(allTimeout: idleLimit))
-                    try pipeline.addHandler(IdleEnd())
+                    try pipeline.addHandler(IdleEnd(isAdmitted: clients.isAdmitted(channel)))
                     return try Connection(wrappingChannelSynchronously: channel)
                 }
             }
-        return AgentServer(listener: listener, answers: AgentAnswers(agent: agent))
+        return AgentServer(
+            listener: listener, answers: AgentAnswers(agent: agent), clients: clients)
     }
 
     /// The port that was taken.
@@ -65,16 +70,20 @@ package struct AgentServer: Sendable {
 
     /// One request after the other. Whatever breaks a connection concerns its client alone.
     private func respond(on connection: Connection) async {
+        let isAdmitted: Bool = clients.isAdmitted(connection.channel)
         try? await connection.executeThenClose { requests, out in
             for try await request in requests {
-                let answer = await answers.answer(request)
+                let answer: HTTPAnswer =
+                    isAdmitted
+                    ? await answers.answer(request) : await answers.answerOverflow(request)
                 var head = HTTPResponseHead(
                     version: request.head.version, status: answer.status, headers: answer.headers)
                 head.headers.add(name: "content-type", value: answer.type)
                 head.headers.add(name: "content-length", value: "\(answer.body.readableBytes)")
+                if !isAdmitted { head.headers.add(name: "connection", value: "close") }
                 let body = request.head.method == .HEAD ? ByteBuffer() : answer.body
                 try await out.write(contentsOf: [.head(head), .body(.byteBuffer(body)), .end(nil)])
-                if !request.head.isKeepAlive { return }
+                if !request.head.isKeepAlive || !isAdmitted { return }
             }
         }
     }

@@ -10,13 +10,20 @@ final class IdleEnd: ChannelDuplexHandler {
     typealias OutboundIn = NIOAny
 
     /// From the accept to the end of the first request.
-    static let firstRequestLimit: TimeAmount = .seconds(20)
+    private static let usualFirstRequestLimit: TimeAmount = .seconds(20)
 
+    private let firstRequestLimit: TimeAmount
     private var isResponseDue: Bool = false
     private var firstRequestTimer: Scheduled<Void>?
 
+    /// - Parameter isAdmitted: false for a connection beyond the ceiling of `ClientBudget`.
+    init(isAdmitted: Bool) {
+        firstRequestLimit =
+            isAdmitted ? Self.usualFirstRequestLimit : AcceptGate.overflowRequestLimit
+    }
+
     func handlerAdded(context: ChannelHandlerContext) {
-        firstRequestTimer = context.eventLoop.scheduleTask(in: Self.firstRequestLimit) {
+        firstRequestTimer = context.eventLoop.scheduleTask(in: firstRequestLimit) {
             [channel = context.channel] in channel.close(promise: nil)
         }
     }

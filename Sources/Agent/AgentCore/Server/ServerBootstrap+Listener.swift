@@ -2,15 +2,22 @@ import NIOCore
 import NIOPosix
 
 extension ServerBootstrap {
-    /// A listener that pauses while the process is out of file descriptors. By default, a failed
-    /// accept ends the sequence of connections for good.
-    static func listener(on eventLoops: any EventLoopGroup) -> ServerBootstrap {
+    /// A listener whose connections count against the clients' budget; see `AcceptGate`.
+    ///
+    /// It also pauses while the process is out of file descriptors. By default, a failed accept ends
+    /// the sequence of connections for good.
+    static func listener(
+        on eventLoops: any EventLoopGroup, _ budget: ClientBudget, descriptorsEach: Int = 1,
+        overflowSlots: Int = 4
+    ) -> ServerBootstrap {
         ServerBootstrap(group: eventLoops)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(
-                        AcceptBackoffHandler(shouldForwardIOErrorCaught: false))
+                    try channel.pipeline.syncOperations.addHandlers(
+                        AcceptBackoffHandler(shouldForwardIOErrorCaught: false),
+                        AcceptGate(
+                            budget, descriptorsEach: descriptorsEach, overflowSlots: overflowSlots))
                 }
             }
     }

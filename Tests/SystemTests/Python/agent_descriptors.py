@@ -1,0 +1,123 @@
+"""Clients of kvagent cannot take the file descriptors that its checks need.
+
+Usage: agent_descriptors.py SCENARIO PROGRAMS PORT...
+"""
+
+import contextlib
+import json
+import os
+import resource
+import socket
+import sys
+import tempfile
+import time
+
+from consul_setup import HOST, Api, Martlet
+from processes import wait_for
+
+# Each core's event loop holds a few descriptors.
+LIMIT: int = 200 + 8 * (os.cpu_count() or 1)
+QUERY: bytes = b"id\1\0\0\1\0\0\0\0\0\0\6consul\0\0\6\0\1"
+
+
+def start(martlet: Martlet, option: str, *flags: str) -> Api:
+    launcher = ["/bin/sh", "-c", f'ulimit {option} {LIMIT}; exec "$0" "$@"']
+    martlet.start("a", launcher + martlet.agent_command("a", "--consul-api", *flags))
+    api = martlet.apis["a"]
+    assert wait_for(lambda: api.get("/services").status == 200, 60)
+    return api
+
+
+def define(martlet: Martlet, name: str, document: object) -> None:
+    file = martlet.directory / "a" / name
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(json.dumps(document))
+
+
+def connect(stack: contextlib.ExitStack, port: int, request: bytes = b"") -> socket.socket:
+    link = stack.enter_context(socket.create_connection((HOST, port), 30))
+    link.sendall(request)
+    return link
+
+
+def block(stack: contextlib.ExitStack, api: Api, count: int) -> None:
+    request = f"GET /v1/kv/none?index={api.get('kv/none').index} HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    for _ in range(count):
+        connect(stack, api.port, request.encode())
+
+
+def in_service(martlet: Martlet) -> set[str]:
+    keys = martlet.kvctl("get", "--prefix", "/services/", "--keys-only").stdout.split()
+    return {key.split("/")[2] for key in keys if not key.startswith("/services/.")}
+
+
+def soft_limit(martlet: Martlet) -> None:
+    api = start(martlet, "-Sn")
+    with contextlib.ExitStack() as stack:
+        block(stack, api, LIMIT + 50)
+        assert api.get("/services").status == 200
+    assert "too many" not in martlet.logs()
+
+
+def hard_limit(martlet: Martlet) -> None:
+    dns, proxy = martlet.ports.pop(), martlet.ports.pop()
+    port = int(martlet.endpoint.rpartition(":")[2])
+    define(martlet, "services/all.json", {"services": [
+        {"name": "web", "port": port, "check": {"http": f"{martlet.endpoint}/health", "interval": "1s"}},
+        {"name": "script", "port": port, "check": {"args": ["true"], "interval": "1s"}},
+        {"name": "ttl", "port": port, "check": {"ttl": "30s"}},
+    ]})
+    define(martlet, "ports/web.json", {"service": "web", "listen": proxy})
+    api = start(martlet, "-n", "--dns", f"{HOST}:{dns}")
+    assert wait_for(lambda: in_service(martlet) >= {"web", "script"})
+    with contextlib.ExitStack() as stack:
+        for _ in range(20):
+            connect(stack, proxy)
+            connect(stack, dns)
+        block(stack, api, LIMIT)
+        # Silent connections must not keep the others from their response.
+        for _ in range(50):
+            connect(stack, api.port)
+        for path in ("/services", "kv/none"):
+            refusal = api.get(path)
+            assert refusal.status == 429 and b"LimitNOFILE" in refusal.body, refusal
+        assert connect(stack, proxy).recv(1) == b""
+        with connect(stack, dns, len(QUERY).to_bytes(2, "big") + QUERY).makefile("rb") as response:
+            assert b"\6consul" in response.read()
+        api.put("agent/check/pass/service:ttl")
+        assert api.get("/health").status == 200
+        time.sleep(4)
+        assert in_service(martlet) == {"web", "script", "ttl"}
+    assert wait_for(lambda: api.get("/services").status == 200)
+    log = (martlet.directory / "a.log").read_text()
+    assert "too many client connections" in log and "LimitNOFILE" in log and "Too many open files" not in log
+
+
+def new_checks(martlet: Martlet) -> None:
+    """Checks that hold more than the fixed reserve arrive when clients have taken their whole share."""
+    define(martlet, "services/slow.json", {"services": []})
+    api = start(martlet, "-n")
+    names = {f"slow{number}" for number in range(LIMIT // 10)}
+    with contextlib.ExitStack() as stack:
+        block(stack, api, LIMIT)
+        assert api.get("/services").status == 429
+        check = {"args": ["sleep", "2"], "interval": "1s", "timeout": "30s"}
+        define(martlet, "services/slow.json", {"services": [{"name": n, "port": 1, "check": check} for n in names]})
+        assert wait_for(lambda: in_service(martlet) == names)
+    log = (martlet.directory / "a.log").read_text()
+    assert "to make room for health checks" in log and "can't be started" not in log
+
+
+def main(scenario: str, programs: str, *ports: str) -> None:
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4 * LIMIT), hard))
+    with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:
+        try:
+            martlet.start_store()
+            {run.__name__: run for run in (soft_limit, hard_limit, new_checks)}[scenario](martlet)
+        finally:
+            print(martlet.logs())
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
