@@ -10,6 +10,7 @@ import sys
 import time
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 TICKS = os.sysconf("SC_CLK_TCK")
 PAGE = os.sysconf("SC_PAGE_SIZE")
@@ -65,7 +66,7 @@ class Member:
     def peak_bytes(self):
         return self._status("VmHWM")
 
-    def reset_peak(self):
+    def reset_peak(self) -> None:
         Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
 
 
@@ -119,7 +120,7 @@ class Cluster:
         finally:
             twin.kill()
 
-    def start_fresh(self):
+    def start_fresh(self) -> None:
         self.stop()
         shutil.rmtree(self.folder, ignore_errors=True)
         # What was removed, and what others have left to be written, costs the disk nothing later.
@@ -152,7 +153,7 @@ class Cluster:
         for member in self.members:
             member.end(signal.SIGTERM)
 
-    def kill(self):
+    def kill(self) -> None:
         for member in self.members:
             if member.process is not None:
                 member.process.send_signal(signal.SIGKILL)
@@ -191,12 +192,12 @@ class Cluster:
         self.tools.etcdctl(leader, "compact", str(self.revision(leader)), "--physical")
 
 
-def etcd(tools, folder, base_port):
+def etcd(tools: Any, folder: Path, base_port: int) -> Cluster:
     return Cluster("etcd", tools, folder / "etcd", base_port,
                    [str(tools.etcd), "--log-level", "error"])
 
 
-def martlet(tools, folder, base_port, kind="Martlet"):
+def martlet(tools: Any, folder: Path, base_port: int, kind: str = "Martlet") -> Cluster:
     return Cluster(kind, tools, folder / kind.lower(), base_port,
                    [str(tools.kvserver), "--log-level", "warn"],
                    {"SWIFT_BACKTRACE": "enable=yes,symbolicate=off,color=no"})

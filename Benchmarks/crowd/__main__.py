@@ -1,0 +1,146 @@
+"""The command line of Benchmarks/crowd.sh."""
+
+import argparse
+import contextlib
+import gc
+import os
+import resource
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import traceback
+from pathlib import Path
+from typing import NoReturn
+
+from compare import clusters
+
+from . import report, trial
+from .crowds import CROWDS
+
+MISSED, CANNOT_RUN, USAGE, INTERRUPTED = 1, 2, 64, 130
+BENCHMARKS = Path(__file__).resolve().parents[1]
+SPARE_FILES = 100
+LOG_TAIL_CHARACTERS = 1_000
+
+
+class _Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        self.exit(USAGE, f"crowd.sh: {message}; see --help\n")
+
+
+def parse() -> argparse.Namespace:
+    parser = _Parser(
+        prog="Benchmarks/crowd.sh", formatter_class=argparse.RawDescriptionHelpFormatter, allow_abbrev=False,
+        description="Measures a modest client beside each crowd, on three members of Martlet and of etcd.",
+        epilog="\n".join([
+            "crowds:", *(f"  {crowd.name:15}{crowd.description}" for crowd in CROWDS),
+            "\nexit codes: 0 goals met, 1 a goal was missed, 2 could not run, 64 invalid arguments"]))
+    parser.add_argument(
+        "--only", action="append", choices=[crowd.name for crowd in CROWDS], metavar="NAME",
+        help="this crowd (repeatable)")
+    parser.add_argument("--system", choices=["martlet", "etcd"], help="only this system")
+    parser.add_argument("--scale", type=float, default=1, metavar="N", help="N times as many clients in each crowd")
+    parser.add_argument("--seconds", type=float, default=6, metavar="N", help="the duration of a crowd (default: 6)")
+    parser.add_argument(
+        "--budget", type=int, default=256, metavar="MIB", help="the goal for a member's memory growth (default: 256)")
+    parser.add_argument("--bin", type=Path, metavar="DIR", help="use kvserver from there (default: build it)")
+    parser.add_argument("--etcd", type=Path, metavar="FILE", help="another etcd (default: install 3.5.1)")
+    parser.add_argument("--base-port", type=int, default=21_700, metavar="PORT", help="the first of 30 ports")
+    parser.add_argument("--check-arguments", action="store_true", help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if not 0 < options.scale <= 100:
+        parser.error("--scale must be above 0 and at most 100")
+    if not 1 <= options.seconds <= 3_600:
+        parser.error("--seconds must be between 1 and 3,600")
+    if not 1_024 <= options.base_port <= 65_500:
+        parser.error("--base-port must be between 1,024 and 65,500")
+    options.crowds = [
+        crowd for crowd in CROWDS
+        if crowd.name in (options.only or [crowd.name]) and not (crowd.is_martlet_only and options.system == "etcd")]
+    if not options.crowds:
+        parser.error("etcd cannot run the selected crowds")
+    return options
+
+
+def raise_file_limit(needed: int) -> None:
+    """etcd 3.5 does not raise its own limit, so the members inherit this one."""
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if limit < needed:
+        raise OSError(f"the crowds need {needed} open files; raise ulimit -Hn, or lower --scale")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 1 << 20), limit))
+
+
+def make_clusters(options: argparse.Namespace, folder: Path) -> list[clusters.Cluster]:
+    if options.system != "martlet" and not options.etcd:
+        subprocess.run([BENCHMARKS / "install-etcd.sh"], stdout=sys.stderr, check=True)
+    etcd = options.etcd or BENCHMARKS.parent / ".build-compare/venv/bin/etcd"
+    programs = trial.Programs((options.bin / "kvserver").absolute(), etcd.absolute())
+    # A variable such as ETCD_CONFIG_FILE would point a member at a real cluster's data.
+    for name in [name for name in os.environ if name.startswith(("ETCD_", "MARTLET_"))]:
+        del os.environ[name]
+    made = [
+        make(programs, folder, options.base_port)
+        for system, make in (("martlet", clusters.martlet), ("etcd", clusters.etcd))
+        if options.system in (None, system)]
+    # The crowds must never reach a server that somebody else started.
+    for port in (member.client_port + offset for member in made[0].members for offset in (0, 1)):
+        try:
+            socket.create_server(("127.0.0.1", port)).close()
+        except OSError as error:
+            raise OSError(f"port {port} is in use; choose another --base-port") from error
+    return made
+
+
+def measure(options: argparse.Namespace, folder: Path, results: list[trial.Result]) -> None:
+    raise_file_limit(int(max(crowd.usual_clients for crowd in options.crowds) * options.scale) + SPARE_FILES)
+    contenders = make_clusters(options, folder)
+    for crowd in options.crowds:
+        for cluster in contenders:
+            if crowd.is_martlet_only and cluster.kind == "etcd":
+                continue
+            try:
+                result = trial.run(cluster, crowd, options.scale, options.seconds)
+            except (OSError, ExceptionGroup) as error:
+                for member in cluster.members:
+                    with contextlib.suppress(OSError):
+                        print(member.log.read_text(errors="replace")[-LOG_TAIL_CHARACTERS:], end="", file=sys.stderr)
+                raise OSError(f"cannot run {crowd.name} on {cluster.kind}: {str(error) or 'timed out'}") from error
+            results.append(result)
+            cpu = f"generator: {result.generator_cpu_seconds:.1f} s of CPU"
+            print(report.row(result, []), cpu, file=sys.stderr, flush=True)
+
+
+def main() -> int:
+    options = parse()
+    if options.check_arguments:
+        return 0
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    # Collections over thousands of connections would take much of the generator's time.
+    gc.set_threshold(100_000)
+    results: list[trial.Result] = []
+    code = 0
+    try:
+        with tempfile.TemporaryDirectory(prefix="martlet-crowd-") as folder:
+            measure(options, Path(folder), results)
+    except KeyboardInterrupt:
+        code = INTERRUPTED
+    except (OSError, subprocess.CalledProcessError) as error:
+        print(f"crowd.sh: {error}", file=sys.stderr)
+        code = CANNOT_RUN
+    except Exception:
+        # Python's own exit code, 1, would read as a missed goal.
+        traceback.print_exc()
+        code = CANNOT_RUN
+    if not results:
+        return code
+    table, are_met = report.table(results, report.Goals(options.budget << 20, is_ordinary=options.scale <= 1))
+    print(f"\n{table}\n\nScale {options.scale:g}, {options.seconds:g} s per crowd, "
+          f"load average {os.getloadavg()[0]:.1f} on {len(os.sched_getaffinity(0))} cores.")
+    return code or (0 if are_met else MISSED)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

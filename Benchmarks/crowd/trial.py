@@ -1,0 +1,177 @@
+"""Runs one crowd beside the modest client on a new cluster."""
+
+import asyncio
+import contextlib
+import json
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from compare.clusters import Cluster, Member
+
+from . import modest, protobuf
+from .crowds import Crowd, login
+from .protobuf import AUTHENTICATE, RANGE, Message, encode
+from .rpc import Connection
+
+STATUS_SECONDS, SET_UP_SECONDS = 3, 120
+# A burst may take this many times the nominal duration.
+BURST_PATIENCE = 2
+SAMPLE_SECONDS = 0.1
+MIN_AVAILABLE_MEMORY = 0.1
+READ_WRITE = 2
+
+
+@dataclass
+class Result:
+    crowd: type[Crowd]
+    system: str
+    client: modest.Figures
+    elections: int | None
+    """None if no member reported its term afterwards."""
+    peak_bytes: int
+    growth_bytes: int
+    served: int
+    rejected: int
+    offered: int
+    seconds: float
+    """How long the crowd ran."""
+    generator_cpu_seconds: float
+    incident: str | None
+
+
+async def _call(member: Member, method: str, request: bytes = b"", token: bytes = b"") -> Message:
+    async with asyncio.timeout(STATUS_SECONDS):
+        with contextlib.closing(await Connection.open(member.client_port, token)) as connection:
+            return Message(await connection.call(method, request))
+
+
+@dataclass
+class Programs:
+    """What `compare.clusters` needs of its tools, without kvload."""
+
+    kvserver: Path
+    etcd: Path
+
+    def status(self, member: Member) -> dict[str, Any]:
+        asyncio.run(_call(member, RANGE, protobuf.get(b"ready")))
+        status = asyncio.run(_call(member, "Maintenance/Status"))
+        return {"isLeader": status.child(1).number(2) == status.number(4)}
+
+
+class MemoryWatch:
+    """Follows the members' peaks, and kills the members before the machine runs out of memory."""
+
+    def __init__(self, members: list[Member]) -> None:
+        for member in members:
+            member.reset_peak()
+        self.before = {member: member.resident_bytes for member in members}
+        self.peaks = dict(self.before)
+        self.has_killed = False
+
+    def _sample(self) -> None:
+        for member in self.peaks:
+            # A member that has exited has no figures.
+            with contextlib.suppress(OSError, LookupError):
+                self.peaks[member] = member.peak_bytes
+        memory = {row[0]: int(row[1]) for row in map(str.split, Path("/proc/meminfo").read_text().splitlines())}
+        if memory["MemAvailable:"] < MIN_AVAILABLE_MEMORY * memory["MemTotal:"]:
+            self.has_killed = True
+            for member in self.peaks:
+                if member.process:
+                    member.process.kill()
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        def follow() -> None:
+            while not is_over.wait(SAMPLE_SECONDS):
+                self._sample()
+
+        is_over, thread = threading.Event(), threading.Thread(target=follow)
+        thread.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thread.join()
+
+
+async def _enable_authentication(admin: Connection) -> tuple[bytes, bytes]:
+    """Returns the tokens of root and of the modest client, which is an ordinary user."""
+    for name in (b"root", b"modest"):
+        await admin.call("Auth/UserAdd", login(name))
+        await admin.call("Auth/RoleAdd", encode({1: name}))
+        await admin.call("Auth/UserGrantRole", encode({1: name, 2: name}))
+    permission = encode({1: READ_WRITE, 2: modest.PREFIX, 3: protobuf.prefix_end(modest.PREFIX)})
+    await admin.call("Auth/RoleGrantPermission", encode({1: b"modest", 2: permission}))
+    await admin.call("Auth/AuthEnable", b"")
+    root, user = [Message(await admin.call(AUTHENTICATE, login(name))).string(2) for name in (b"root", b"modest")]
+    return root, user
+
+
+async def _term(members: list[Member], token: bytes) -> int | None:
+    statuses = await asyncio.gather(
+        *(_call(member, "Maintenance/Status", token=token) for member in members), return_exceptions=True)
+    return max((status.number(6) for status in statuses if isinstance(status, Message)), default=None)
+
+
+async def _run_crowd(crowd: Crowd, seconds: float) -> float:
+    """Returns how long the crowd ran, but not before `seconds` have passed."""
+    start = time.monotonic()
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(crowd.run(), seconds if crowd.is_flood else BURST_PATIENCE * seconds)
+    duration = time.monotonic() - start
+    await asyncio.sleep(seconds - duration)
+    return duration
+
+
+async def _measure(cluster: Cluster, crowd: Crowd, seconds: float) -> Result:
+    root = token = b""
+    async with asyncio.timeout(SET_UP_SECONDS):
+        with contextlib.closing(await Connection.open(crowd.port)) as admin:
+            await crowd.prepare(admin)
+            if crowd.needs_authentication:
+                root, token = await _enable_authentication(admin)
+        # The followers apply the data before their memory is noted.
+        for member in cluster.members:
+            await _call(member, RANGE, protobuf.get(b"ready"), root)
+        memory = MemoryWatch(cluster.members)
+        await crowd.connect()
+    first_term = await _term(cluster.members, root)
+    command = [sys.executable, "-B", "-m", modest.__name__, str(crowd.port), token.decode()]
+    with memory.running(), subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as client:
+        try:
+            assert client.stdin and client.stdout
+            if not await asyncio.to_thread(client.stdout.readline):
+                raise OSError("the modest client did not start")
+            cpu = time.process_time()
+            duration = await _run_crowd(crowd, seconds)
+            cpu = time.process_time() - cpu
+            client.stdin.close()
+            crowd.close()
+            if not (output := await asyncio.to_thread(client.stdout.read)):
+                raise OSError("the modest client failed")
+            last_term = await _term(cluster.members, root)
+        finally:
+            client.kill()
+    exited = [member.name for member in cluster.members if member.process and member.process.poll() is not None]
+    incident = f"{', '.join(exited)} exited" if exited else None
+    return Result(
+        type(crowd), cluster.kind, modest.Figures(**json.loads(output)),
+        last_term - first_term if first_term and last_term else None, max(memory.peaks.values()),
+        max(memory.peaks[member] - memory.before[member] for member in cluster.members),
+        crowd.served, crowd.rejected, crowd.offered, duration, cpu,
+        "killed, because the machine ran out of memory" if memory.has_killed else incident)
+
+
+def run(cluster: Cluster, kind: type[Crowd], scale: float, seconds: float) -> Result:
+    try:
+        cluster.start_fresh()
+        return asyncio.run(_measure(cluster, kind(cluster.leader.client_port, scale), seconds))
+    finally:
+        cluster.kill()
