@@ -60,6 +60,7 @@ class Member:
     peer_port: int
     relay_port: int
     process: "subprocess.Popen[bytes] | None" = field(default=None, repr=False)
+    before_exec: Callable[[], None] | None = field(default=None, repr=False)
 
     @property
     def peer_url(self) -> str:
@@ -170,7 +171,7 @@ class Cluster:
             "--pre-vote=true", *member.placement.flags,
         ]
         with member.log.open("ab") as log:
-            member.process = spawn(command, log)
+            member.process = spawn(command, log, member.before_exec)
         await self.network.listen(member.name, member.relay_port, member.peer_port)
 
     async def stop(self, member: Member, number: signal.Signals) -> None:
@@ -195,6 +196,11 @@ class Cluster:
         await eventually(f"{member.name} to exit", exit_code)
         member.process = None
         member.client.close()
+
+    async def restart(self, member: Member) -> None:
+        await self.stop(member, signal.SIGTERM)
+        await self.start(member)
+        await self.serving([member])
 
     async def heal(self) -> None:
         """Restores the network, and resumes or restarts every member."""

@@ -31,7 +31,7 @@ def summary(results: Sequence[Result]) -> str:
         start, end = result.gap
         rows.append([
             result.name, milliseconds(end - start), milliseconds(result.p99_seconds),
-            f"{result.failed_writes}/{len(result.history.writes)}",
+            f"{result.failed_majority_writes}/{len(result.majority_writes)}",
             *(str(len(result.violations[kind])) if kind in result.violations else "?" for kind in COUNTED),
         ])
     return table(rows)
@@ -49,7 +49,8 @@ def as_json(result: Result) -> Json:
     return {
         "name": result.name, "secondsWithoutWrites": end - start, "putP99Seconds": result.p99_seconds,
         "leaderDuringFault": result.leader, "acknowledgedPuts": len(history.acknowledged),
-        "failedPuts": result.failed_writes, "reads": len(history.reads),
+        "failedPuts": result.failed_writes, "majorityPuts": len(result.majority_writes),
+        "failedMajorityPuts": result.failed_majority_writes, "reads": len(history.reads),
         "events": sum(map(len, history.events.values())), "leases": len(history.leases),
         "expiredLeases": sum(lease.gone_at is not None for lease in history.leases),
         "violations": result.violations,

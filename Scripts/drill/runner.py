@@ -13,7 +13,7 @@ from .workload import WRITES_PREFIX, Workload
 
 LOST, STALE, MISSED, EARLY = "lost writes", "stale reads", "missed events", "early expiries"
 COUNTED = (LOST, STALE, MISSED, EARLY)
-UNAVAILABLE = "recovery failures"
+UNAVAILABLE, OUTAGE = "recovery failures", "lasting outage"
 
 
 @dataclass
@@ -28,6 +28,8 @@ class Result:
     """The leader just before the fault was removed."""
     violations: dict[str, list[str]] = field(default_factory=dict)
     """A check that could not run has no entry."""
+    minority: frozenset[str] = frozenset()
+    """The members that the fault struck."""
 
     @property
     def is_broken(self) -> bool:
@@ -39,7 +41,16 @@ class Result:
 
     @property
     def p99_seconds(self) -> float | None:
-        return checks.percentile([w.end - w.start for w in self.history.acknowledged if w.end > self.injected], 0.99)
+        return checks.percentile([w.end - w.start for w in self.majority_writes if w.revision is not None], 0.99)
+
+    @property
+    def majority_writes(self) -> list[Write]:
+        """Puts that ended after the fault began, at members that it spared. The others wait for its end."""
+        return [w for w in self.history.writes if w.end > self.injected and w.member not in self.minority]
+
+    @property
+    def failed_majority_writes(self) -> int:
+        return sum(write.revision is None for write in self.majority_writes)
 
     @property
     def failed_writes(self) -> int:
@@ -63,12 +74,14 @@ class Runner:
             raise DrillError(f"cannot set up {fault.name}: {error}; see {self._cluster.directory}") from error
         workload = Workload(self._cluster.members, fault.name)
         result = Result(fault.name, workload.history, time.monotonic())
+        result.minority = frozenset(member.name for member in fault.minority)
         workload.start(revision)
         try:
             await self._warm_up(result.history)
             await self._disturb(fault, result)
             await workload.finish_requests()
             await self._check_members(workload, result)
+            await fault.clean_up()
         except Unavailable as error:
             result.violations[UNAVAILABLE] = [str(error)]
         finally:
@@ -94,6 +107,8 @@ class Runner:
         result.injected = time.monotonic()
         await fault.inject()
         await asyncio.sleep(self._fault_seconds)
+        if outage := await fault.outage():
+            result.violations[OUTAGE] = [outage]
         leader = await self._cluster.current_leader()
         result.leader = leader.name if leader else None
         result.healed = time.monotonic()

@@ -9,7 +9,7 @@ import signal
 import socket
 import struct
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import IO, Any
 
 PR_SET_PDEATHSIG = 1
@@ -64,14 +64,21 @@ def connection_owner(local_port: int, remote_port: int, pids: Mapping[str, int])
     return None
 
 
-def spawn(command: Sequence[str], output: IO[bytes] | int) -> "subprocess.Popen[bytes]":
+def spawn(
+    command: Sequence[str], output: IO[bytes] | int, before_exec: Callable[[], None] | None = None
+) -> "subprocess.Popen[bytes]":
     """Starts a child that dies with the drill, even if the drill gets SIGKILL."""
+    def prepare() -> None:
+        _libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL))
+        if before_exec:
+            before_exec()
+
     # A variable such as ETCD_CONFIG_FILE would point a member at a real cluster's data.
     environment = {name: os.environ[name] for name in ("PATH", "LD_LIBRARY_PATH", "TMPDIR") if name in os.environ}
     environment["SWIFT_BACKTRACE"] = "enable=yes,symbolicate=off,registers=none,color=no"
     return subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, start_new_session=True,
-        preexec_fn=lambda: _libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL)))
+        preexec_fn=prepare)
 
 
 class PreciseSelector(selectors.EpollSelector):

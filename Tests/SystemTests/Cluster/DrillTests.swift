@@ -64,8 +64,8 @@ final class DrillTests {
         let result = try drill(["--seconds", "0.5"], programs: server.deletingLastPathComponent())
         try #require(result.code == 0, "\(result.output)\(result.errors)")
         let results: Results = try results()
-        #expect(results.drills.count + results.skipped.count == 8)
-        #expect(results.skipped.keys.allSatisfy { $0 == "disk-full" })
+        #expect(results.drills.count + results.skipped.count == 10)
+        #expect(results.skipped.keys.allSatisfy { ["disk-full", "disk-hung"].contains($0) })
         for drill in results.drills {
             #expect(drill.acknowledgedPuts > 0, "\(drill.name)")
             #expect(Self.checks.allSatisfy { drill.violations[$0] == [] }, "\(drill.name)")

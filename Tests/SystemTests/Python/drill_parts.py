@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import subprocess
 import tempfile
 import time
 import unittest
@@ -12,10 +13,12 @@ from xml.etree import ElementTree
 
 from drill import Skipped, Unavailable, checks, cluster, report, timeline
 from drill.disk import SmallDisk
+from drill.faults import DiskHung
 from drill.history import Event, History, Lease, Read, Write
 from drill.network import Network
 from drill.runner import LOST, Result
-from drill.system import connection_owner, reserve_port
+from drill.syncs import SyncGate
+from drill.system import connection_owner, reserve_port, spawn
 
 FIRST = Write("n1", "a", "1", 0, 1, 2)
 SECOND = Write("n1", "b", "2", 2, 3, 3)
@@ -79,6 +82,14 @@ class Output(unittest.TestCase):
         result = Result("x", history(), 0, 1, 5, 8, violations={LOST: []})
         self.assertEqual(report.summary([result]).split()[-4:], ["0", "?", "?", "?"])
 
+    def test_puts_are_reported_for_the_majority_side(self):
+        writes = [
+            Write("n2", "before", "", 0, 0.5, None), Write("n2", "quick", "", 2, 2.25, 2),
+            Write("n2", "failed", "", 2, 5, None), Write("n1", "slow", "", 2, 4, 3), Write("n1", "cut", "", 2, 5, None),
+        ]
+        result = Result("x", History(writes=writes), 0, 1, 5, 8, minority=frozenset({"n1"}))
+        self.assertEqual(report.summary([result]).split()[-7:-4], ["250", "ms", "1/2"])
+
 
 class Recovery(unittest.IsolatedAsyncioTestCase):
     def setUp(self):
@@ -93,6 +104,26 @@ class Recovery(unittest.IsolatedAsyncioTestCase):
         await scratch.start(scratch.members[0])
         with self.assertRaisesRegex(Unavailable, "n1 exited by itself"):
             await scratch.serving(scratch.members)
+
+    async def test_a_majority_that_accepts_no_write_is_an_outage(self):
+        layout = [cluster.Placement("a")] * 3
+        scratch = cluster.Cluster(cluster.Server(Path("/bin/false"), False), self.directory, layout)
+        self.enterContext(scratch.resources)
+        with mock.patch("drill.faults.REQUEST_TIMEOUT_SECONDS", 0):
+            self.assertIn("accept no write", await DiskHung(scratch).outage())
+
+    def test_a_hung_disk_holds_syncs_until_it_returns(self):
+        stack = self.enterContext(contextlib.ExitStack())
+        try:
+            gate = SyncGate(stack)
+        except Skipped as reason:
+            self.skipTest(str(reason))
+        gate.is_hung = True
+        child = stack.enter_context(spawn(["sync", str(self.directory)], subprocess.DEVNULL, gate.attach))
+        stack.callback(child.kill)
+        self.assertRaises(subprocess.TimeoutExpired, child.wait, 0.5)
+        gate.is_hung = False
+        self.assertEqual(child.wait(30), 0)
 
     def test_a_full_disk_is_skipped_without_unshare(self):
         with mock.patch.dict(os.environ, PATH=str(self.directory)), contextlib.ExitStack() as stack:
