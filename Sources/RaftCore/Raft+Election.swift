@@ -6,7 +6,11 @@ import Bounds
 /// link to the leader breaks and an immediate reconnect is refused, the leader's process is gone,
 /// and waiting for the election timeout proves nothing more. Such a follower forgets its leader
 /// and asks for pre-votes after a delay by rank, so that the survivors don't collide. A member that
-/// still hears the leader refuses, so wrong evidence costs nothing but a message.
+/// still hears the leader refuses, so wrong evidence costs nothing but a message. The notice of a
+/// leader that steps down is evidence too.
+///
+/// Failover after silence: followers campaign one election timeout after the leader's last message,
+/// staggered by rank. Timeouts are random only after that attempt has failed.
 extension Raft {
     /// Delay between the ranks of survivors that campaign on evidence.
     static let evidenceRankDelayMicroseconds: Microseconds = 15_000
@@ -14,6 +18,10 @@ extension Raft {
     static let fastRetryMicroseconds: Range<Microseconds> = 10_000..<50_000
     /// Quick attempts before ordinary timeouts take over.
     static let maxFastElections = 5
+    /// After silence, ranks are this fraction of the election timeout apart.
+    static let ranksPerElectionTimeout: UInt64 = 50
+    /// Ranks that a member loses to those with a higher priority.
+    static let deferredRanks: Int = 4
 
     /// Whether this member may ask for votes. One that isn't a voter by its own log may when others
     /// count on it; its own vote doesn't count then. One that has joined must have its beginning first.
@@ -31,8 +39,32 @@ extension Raft {
         }
     }
 
+    /// The leader was just heard: sets the time to campaign if it stays silent from now on.
+    mutating func awaitLeader(now: Microseconds) {
+        let timeout: Microseconds = settings.electionTimeoutMicroseconds
+        var rank: Int = campaignOrder == .deferred ? Self.deferredRanks : 0
+        for voter in configuration.voters where voter < id && voter != leader { rank += 1 }
+        electionDeadline = now + timeout + UInt64(rank) * timeout / Self.ranksPerElectionTimeout
+        quickPreVotesLeft = Self.maxFastElections
+    }
+
+    /// Avoids a split vote where the ranks are closer than a message takes. Two members grant each
+    /// other a pre-vote only if their logs are level, and then the higher ID makes way.
+    private mutating func makeWay(
+        for candidate: MemberID, _ request: Message.VoteRequest, now: Microseconds
+    ) {
+        guard quickPreVotesLeft > 0 else { return }
+        if role == .preCandidate {
+            guard request != voteClaim(isTransfer: false) || candidate < id else { return }
+            role = .follower
+            votes = [:]
+        }
+        electionDeadline = max(electionDeadline, now + settings.electionTimeoutMicroseconds / 4)
+    }
+
     /// A member that just started, or whose leader's process is gone, tries soon.
     mutating func scheduleFastElection(now: Microseconds) {
+        quickPreVotesLeft = 0
         fastElectionsLeft = Self.maxFastElections
         let survivors = configuration.voters.filter { $0 != leader }
         let rank = survivors.firstIndex(of: id) ?? 0
@@ -100,7 +132,12 @@ extension Raft {
             fastElectionsLeft -= 1
             if fastElectionsLeft == 0 { Bound.fastElections.reached() }
             electionDeadline = now + random.next(in: Self.fastRetryMicroseconds)
+        } else if quickPreVotesLeft > 0, role == .preCandidate {
+            // Voters that heard the leader a little later have refused for that reason alone.
+            quickPreVotesLeft -= 1
+            electionDeadline = now + settings.electionTimeoutMicroseconds / 20
         } else {
+            quickPreVotesLeft = 0
             resetElectionDeadline(now: now)
         }
     }
@@ -117,6 +154,7 @@ extension Raft {
         if !isCovered { noteRefusal(now: now) }
         if !isCovered { stopDeferring(now: now) }
         let granted = message.term > term && !hearsLeader(now: now) && isCovered
+        if granted { makeWay(for: message.from, request, now: now) }
         // A grant speaks of the term asked for; a refusal tells the asker our own.
         pending.sends.append(
             Message(

@@ -80,8 +80,8 @@ extension Raft {
 
     mutating func leaderTimerFired(now: Microseconds) {
         if now >= quorumCheckDeadline {
-            quorumCheckDeadline = now + settings.electionTimeoutMicroseconds
-            guard hasActiveQuorum(now: now) else {
+            quorumCheckDeadline = quorumContact(now: now) + settings.electionTimeoutMicroseconds + 1
+            guard now < quorumCheckDeadline else {
                 // A leader cut off from the majority stops claiming to lead (thesis 6.2).
                 becomeFollower(term: term, leader: nil, now: now)
                 return
@@ -103,11 +103,9 @@ extension Raft {
         return rounds.current + 1
     }
 
-    private func hasActiveQuorum(now: Microseconds) -> Bool {
-        configuration.hasQuorum { voter in
-            voter == id
-                || progress[voter]!.lastContact + settings.electionTimeoutMicroseconds >= now
-        }
+    /// The latest time since which a quorum of voters has responded.
+    private func quorumContact(now: Microseconds) -> Microseconds {
+        configuration.quorumIndex { voter in voter == id ? now : progress[voter]!.lastContact }
     }
 
     mutating func sendHeartbeat(to peer: MemberID) {

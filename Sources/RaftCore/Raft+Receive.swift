@@ -128,7 +128,7 @@ extension Raft {
         }
         lastLeaderContact = now
         isCountedOn = false
-        resetElectionDeadline(now: now)
+        awaitLeader(now: now)
     }
 
     private mutating func receiveAppend(

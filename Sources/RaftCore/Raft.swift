@@ -18,9 +18,10 @@ public struct Raft: Equatable, Sendable {
     /// When a member campaigns, compared with the other voters. It never affects a vote.
     public enum CampaignOrder: Equatable, Sendable {
         case equal
-        /// Before some others: its timeout is in the first half of the usual range.
+        /// Before some others: its random timeouts are in the first half of the usual range.
         case first
-        /// After some other: its timeout is in the second half, and it waits even with evidence.
+        /// After some other: its rank is lower, its random timeouts are in the second half, and it
+        /// waits even with evidence.
         case deferred
     }
 
@@ -66,8 +67,11 @@ public struct Raft: Equatable, Sendable {
 
     // Follower's.
     var electionDeadline: Microseconds = 0
-    var lastLeaderContact: Microseconds = 0
+    /// When a leader was last heard.
+    package internal(set) var lastLeaderContact: Microseconds = 0
     var fastElectionsLeft = 0
+    /// Quick repetitions of the first pre-vote after the leader has fallen silent.
+    var quickPreVotesLeft: Int = 0
     /// Whether others count this member as a voter, and have older logs, since it last heard a leader.
     var isCountedOn = false
     var wantsCommits = false
@@ -347,6 +351,7 @@ public struct Raft: Equatable, Sendable {
         ownVoteToken = nil
         votes.removeAll()
         if newLeader != nil { fastElectionsLeft = 0 }
+        quickPreVotesLeft = 0
         resetElectionDeadline(now: now)
         if changed { pending.effects.append(.following(leader: newLeader, term: term)) }
     }

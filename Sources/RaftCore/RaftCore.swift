@@ -86,7 +86,8 @@ public struct SnapshotMark: Equatable, Sendable {
 public struct RaftSettings: Equatable, Sendable {
     /// How often a leader makes itself heard.
     public var heartbeatIntervalMicroseconds: Microseconds = 100_000
-    /// How long a follower waits for its leader; the actual wait is drawn from [1, 2) times this.
+    /// How long a follower waits for its leader, and a leader for a quorum. After a failed election
+    /// the wait is drawn from [1, 2) times this.
     public var electionTimeoutMicroseconds: Microseconds = 1_000_000
     /// Append messages that may be unacknowledged towards one peer. Few: what comes meanwhile
     /// gathers, and one message for many entries costs everybody less than one for each (64
