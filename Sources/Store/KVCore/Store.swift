@@ -26,6 +26,9 @@ public struct Store: ~Copyable, @unchecked Sendable {
 
     /// One reference, which is all that a store without users carries along.
     var authBox: Boxed<AuthState>
+    /// Counts the keys that applied entries have visited through ranges and leases. It measures
+    /// work, and is not replicated.
+    public internal(set) var visitedKeys: Int = 0
     let rightsCache: RightsCache = RightsCache()
     @usableFromInline let memory: Memory
     var tree: KeyTree<KeyOrder>

@@ -3,6 +3,30 @@ import EtcdWire
 /// How many keys an entry may visit through ranges and leases, found without visiting them. Single
 /// keys are not counted: the size of a request limits those.
 extension Store {
+    /// Whether an entry with this many keys is applied here and now.
+    mutating func visits(_ keyCount: Int, within limit: Int) -> Bool {
+        guard keyCount <= limit else { return false }
+        visitedKeys &+= keyCount
+        return true
+    }
+
+    /// The estimate for a client's entry that is yet to be proposed; 0 if it cannot be decoded.
+    public func keyCount(ofEntry kind: EntryKind, _ body: ArraySlice<UInt8>) -> Int {
+        switch kind {
+        case .deleteRange:
+            (try? DeleteRangeRequest(decoding: body)).map { keyCount($0.key, $0.rangeEnd) } ?? 0
+        case .txn: (try? TxnRequest(decoding: body)).map { keyCount(of: $0) } ?? 0
+        case .provisional:
+            (try? LeaseTransaction(decoding: body)).map { keyCount(ofProvisional: $0) } ?? 0
+        case .leaseRevoke:
+            (try? LeaseRevokeRequest(decoding: body)).map { keyCount(ofLeases: [$0.id]) } ?? 0
+        case .noop, .put, .compact, .leaseGrant, .leaseCheckpoint, .leaseExpiry, .alarm, .auth,
+            .memberAttributes, .clusterVersion, .configuration, .memberReport, .forget, .purge,
+            .will:
+            0
+        }
+    }
+
     func keyCount(_ key: ArraySlice<UInt8>, _ rangeEnd: ArraySlice<UInt8>) -> Int {
         guard !rangeEnd.isEmpty else { return 0 }
         return KeyRange(key: key, rangeEnd: rangeEnd).withPositions { tree.reader.liveCount($0) }
@@ -10,7 +34,7 @@ extension Store {
 
     /// Of the comparisons, and of the deletions in both branches.
     @inline(never)
-    func keyCount(of request: borrowing TxnRequest) -> Int {
+    public func keyCount(of request: borrowing TxnRequest) -> Int {
         keyCount(of: request.compare) + keyCount(of: request.success)
             + keyCount(of: request.failure)
     }

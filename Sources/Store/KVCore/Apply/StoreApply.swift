@@ -73,21 +73,23 @@ extension Store {
             try Validation.check(request)
             try rights?.check(request)
             if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
-            guard keyCount(request.key, request.rangeEnd) <= keyLimit else { return nil }
+            guard visits(keyCount(request.key, request.rangeEnd), within: keyLimit) else {
+                return nil
+            }
             var budget = ResponseBudget(bounds)
             defer { finishRevision() }
             return deleteRange(request, &budget).map { .deleteRange($0) }
                 ?? .largeDeletion(LargeRange(request, revision: revision, includedChanges: 0))
         case .txn:
             let request = try decoding { () throws(WireError) in try TxnRequest(decoding: body) }
-            guard keyCount(of: request) <= keyLimit else { return nil }
+            guard visits(keyCount(of: request), within: keyLimit) else { return nil }
             if memory.hasRules { try checkRules(of: envelope.entry, request, rights) }
             return .txn(try applyTxn(request, rights, bounds))
         case .provisional:
             let request = try decoding { () throws(WireError) in
                 try LeaseTransaction(decoding: body)
             }
-            guard keyCount(ofProvisional: request) <= keyLimit else { return nil }
+            guard visits(keyCount(ofProvisional: request), within: keyLimit) else { return nil }
             let outcome = try applyProvisional(request, by: envelope.entry, rights, bounds)
             combine(kind, body)
             return .txn(outcome)
@@ -131,7 +133,7 @@ extension Store {
             if let rights, appliesIndirectPermissions {
                 try checkIndirect(lease: request.id, rights)
             }
-            guard keyCount(ofLeases: [request.id]) <= keyLimit else { return nil }
+            guard visits(keyCount(ofLeases: [request.id]), within: keyLimit) else { return nil }
             revoke(request.id)
             carryOutWill(of: request.id, by: envelope.entry)
             return .leaseRevoke(id: request.id)
@@ -142,7 +144,7 @@ extension Store {
             guard let expiry = LeaseExpiry.decode(body) else { throw .malformedEntry }
             guard expiry.term == term else { return .leaseExpiryVoid }
             let ids = expiry.ids.filter { leases[$0] != nil }
-            guard keyCount(ofLeases: ids) <= keyLimit else { return nil }
+            guard visits(keyCount(ofLeases: ids), within: keyLimit) else { return nil }
             for id in ids where leases[id] != nil {
                 revoke(id)
                 carryOutWill(of: id, by: envelope.entry)
@@ -198,17 +200,22 @@ extension Store {
             guard let entry = AuthEntry.decode(body) else { throw .malformedEntry }
             guard rules.version >= ClusterRules.versionWithUsers else { throw .notCapable }
             try rights?.checkRoot()
-            var auth = auth
-            if try auth.apply(entry) {
-                if entry.change == .disable,
-                    rules.version >= ClusterRules.versionWithTokenRevocation
-                {
-                    auth.revokeTokens()
-                }
-                authBox = Boxed(auth)
-            }
+            try applyAuth(entry)
             combine(kind, body)
             return .auth
+        }
+    }
+
+    /// Changes users and roles in place, unless a view shares them.
+    private mutating func applyAuth(_ entry: AuthEntry) throws(EtcdError) {
+        var auth: AuthState = auth
+        rightsCache.removeAll()
+        authBox = Boxed(AuthState())
+        defer { authBox = Boxed(auth) }
+        if try auth.apply(entry), entry.change == .disable,
+            rules.version >= ClusterRules.versionWithTokenRevocation
+        {
+            auth.revokeTokens()
         }
     }
 

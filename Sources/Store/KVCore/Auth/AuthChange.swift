@@ -213,16 +213,7 @@ extension AuthState {
             }
         case .grantPermission(let permission, let name):
             guard permission.isValid else { throw .invalidAuthManagement }
-            var role = try role(named: name)
-            var permissions = role.permissions.filter {
-                !$0.covers(key: permission.key, rangeEnd: permission.rangeEnd)
-            }
-            let place = permissions.firstIndex {
-                compareBytes($0.key[...], permission.key[...]) > 0
-            }
-            permissions.insert(permission, at: place ?? permissions.count)
-            role.set(permissions)
-            roles.set(role)
+            guard roles.update(name, { $0.grant(permission) }) else { throw .roleNotFound }
         case .revokePermission(let key, let rangeEnd, let name):
             var role = try role(named: name)
             let left = role.permissions.filter { !$0.covers(key: key, rangeEnd: rangeEnd) }

@@ -63,6 +63,29 @@ public struct AuthState: Sendable {
             writable = RangeUnion(new.filter { $0.access.includes(.write) }.map(\.range))
         }
 
+        /// Adds a permission behind those with the same key, replacing one for the same range.
+        mutating func grant(_ new: Permission) {
+            var (place, end): (Int, Int) = (0, permissions.count)
+            while place < end {
+                let middle: Int = (place + end) / 2
+                let isAfter: Bool = compareBytes(permissions[middle].key[...], new.key[...]) > 0
+                if isAfter { end = middle } else { place = middle + 1 }
+            }
+            let isReplaced = { (old: Permission) -> Bool in
+                old.covers(key: new.key, rangeEnd: new.rangeEnd)
+            }
+            let replaces: Bool = permissions[..<place].reversed().prefix { $0.key == new.key }
+                .contains(where: isReplaced)
+            guard !replaces else {
+                return set(
+                    permissions[..<place].filter { !isReplaced($0) } + [new] + permissions[place...]
+                )
+            }
+            permissions.insert(new, at: place)
+            if new.access.includes(.read) { readable.insert(new.range) }
+            if new.access.includes(.write) { writable.insert(new.range) }
+        }
+
         func ranges(for access: Permission.Access) -> RangeUnion {
             access == .read ? readable : writable
         }

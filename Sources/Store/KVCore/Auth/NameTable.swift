@@ -40,6 +40,13 @@ struct NameTable<Item: Named>: Sendable {
         if isTaken { items[index] = item } else { items.insert(item, at: index) }
     }
 
+    /// Changes an item in place; false if there is none of this name.
+    mutating func update(_ name: [UInt8], _ change: (inout Item) -> Void) -> Bool {
+        guard let index = index(of: name[...]) else { return false }
+        change(&items[index])
+        return true
+    }
+
     mutating func remove(_ name: [UInt8]) {
         let (index, isTaken) = place(of: name[...])
         if isTaken { items.remove(at: index) }

@@ -6,6 +6,15 @@ final class RightsCache {
     /// The state that `byUser` was derived from.
     @exclusivity(unchecked) private var state: Boxed<AuthState>?
     @exclusivity(unchecked) private var byUser: [Rights?] = []
+    /// The places in `byUser` that are filled.
+    private var filled: [Int] = []
+
+    /// Takes time in proportion to the cached users, not to all of them.
+    func removeAll() {
+        state = nil
+        for index in filled { byUser[index] = nil }
+        filled.removeAll()
+    }
 
     /// The permissions of a caller whose proof is valid. Authentication must be enabled.
     func rights(
@@ -13,12 +22,14 @@ final class RightsCache {
     ) throws(EtcdError) -> Rights {
         let index = try auth.value.userIndex(name, provenAt: provenAt)
         if state !== auth {
+            removeAll()
             state = auth
-            byUser = Array(repeating: nil, count: auth.value.users.items.count)
+            byUser += repeatElement(nil, count: max(0, auth.value.users.items.count - byUser.count))
         }
         if let rights = byUser[index] { return rights }
         let rights = Rights(of: auth.value.users.items[index], in: auth.value)
         byUser[index] = rights
+        filled.append(index)
         return rights
     }
 }

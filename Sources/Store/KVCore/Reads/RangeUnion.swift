@@ -48,6 +48,21 @@ struct RangeUnion: Sendable {
 
     var isEmpty: Bool { pieces.isEmpty }
 
+    /// Adds a range, and merges the pieces that it touches.
+    mutating func insert(_ range: KeyRange) {
+        guard !range.isEmpty else { return }
+        var last: Int = range.start.withUnsafeBytes(countOfPieces)
+        let extends: Bool = last > 0 && pieces[last - 1].end.reaches(.before(range.start))
+        let first: Int = extends ? last - 1 : last
+        var merged: Piece = extends ? pieces[first] : Piece(start: range.start, end: range.end)
+        if !merged.end.reaches(range.end) { merged.end = range.end }
+        while last < pieces.count, merged.end.reaches(.before(pieces[last].start)) {
+            if !merged.end.reaches(pieces[last].end) { merged.end = pieces[last].end }
+            last += 1
+        }
+        pieces.replaceSubrange(first..<last, with: CollectionOfOne(merged))
+    }
+
     /// Where the piece with this key ends; nil if the union doesn't hold it.
     func end(from key: ArraySlice<UInt8>) -> End? {
         let low = key.withUnsafeBytes(countOfPieces)

@@ -33,6 +33,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     var publishedRevision: Int64
     /// Watches of all streams.
     public private(set) var watcherCount = 0
+    /// Changes of the history that the latest `catchUp` looked at.
+    public private(set) var scannedChanges: Int = 0
     /// How much is given at once.
     public let portions: WatchPortions
 
@@ -80,6 +82,9 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     /// The streams that have watches, in ascending order.
     public var streamIDs: [UInt64] { streams.keys.sorted() }
+
+    /// The watches on a stream.
+    public func watcherCount(on stream: UInt64) -> Int { streams[stream]?.ordered.count ?? 0 }
 
     /// Creates a watch on a stream, which begins to exist with its first watch. The answer is
     /// appended to `deliveries`.
@@ -307,6 +312,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         guard !isBusy else { return .more }
         var bytes = 0
         var scanned = 0
+        defer { scannedChanges = scanned }
         for _ in 0..<portions.sentMessages {
             guard bytes < maxBytes, scanned < portions.changes, let watcher = dequeue() else {
                 break
