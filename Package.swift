@@ -137,9 +137,9 @@ let package = Package(
                 "Certificates",
                 "Crypto", "CryptoExtras", "DataDirectory", "DurableLog", "EtcdJSON", "EtcdWire",
                 "FileAccess", "HTTP2", "IPAddresses", "JSONCoding", "KVCore", "Logging", "NIOCore",
-                "NIOHTTP1", "NIOPosix", "NIOWebSocket", "RaftCore", "Replica", "SecureTransport",
-                "ServiceProcess", "Settings", "SocketTransport", "TextDecoding", "ValueRules",
-                "WebUI", "YAMLParsing",
+                "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore", "Replica",
+                "SecureTransport", "ServiceProcess", "Settings", "SocketTransport", "TextDecoding",
+                "ValueRules", "WebUI", "YAMLParsing",
             ]),
 
         library(

@@ -23,6 +23,14 @@ public struct MemberDetails: Equatable, Sendable {
     public var memoryLimitBytes: UInt64?
     /// The largest quota that this limit can hold.
     public var memoryBudgetBytes: UInt64?
+    /// Its `--client-memory-bytes`: what it may hold for all clients together.
+    public var clientMemoryLimitBytes: UInt64?
+    /// What it holds for them now.
+    public var clientMemoryBytes: UInt64?
+    /// The load by client address and user; reported to root only, and only on request.
+    public var clients: [ClientUsage] = []
+    /// Whether a write to its log has been outstanding for an election timeout.
+    public var isDiskStalled: Bool = false
     /// Nine of ten of the log's last writes were on the disk within this time; missing if it wrote nothing
     /// in the last half minute.
     public var syncMicroseconds: UInt64?
@@ -65,9 +73,12 @@ public struct MemberDetails: Equatable, Sendable {
         static let data: UInt32 = 1_009
         static let freeDisk: UInt32 = 1_010
         static let kept: UInt32 = 1_011
+        static let diskStalled: UInt32 = 1_012
         static let emptyPasswordUsers: UInt32 = 1_020
         static let memoryLimit: UInt32 = 1_021
         static let memoryBudget: UInt32 = 1_022
+        static let clientMemoryLimit: UInt32 = 1_023
+        static let clientMemory: UInt32 = 1_024
         static let certificateNotAfter: UInt32 = 1_040
         static let expiringCertificate: UInt32 = 1_041
         static let zone: UInt32 = 1_050
@@ -75,6 +86,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let leaderHold: UInt32 = 1_052
         static let peers: UInt32 = 1_053
         static let unfencedMembers: UInt32 = 1_054
+        static let clients: UInt32 = 1_060
     }
 
     /// Appends what is known. A zero says something else than a field that is missing.
@@ -94,6 +106,7 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.data, dataBytes)
         add(Field.freeDisk, freeDiskBytes)
         add(Field.kept, keptBytes)
+        WireWriter.appendBool(Field.diskStalled, isDiskStalled, to: &message)
         if let emptyPasswordUsers {
             let list = WireWriter.beginMessage(Field.emptyPasswordUsers, to: &message)
             for name in emptyPasswordUsers { WireWriter.appendString(1, name, to: &message) }
@@ -101,6 +114,8 @@ public struct MemberDetails: Equatable, Sendable {
         }
         add(Field.memoryLimit, memoryLimitBytes)
         add(Field.memoryBudget, memoryBudgetBytes)
+        add(Field.clientMemoryLimit, clientMemoryLimitBytes)
+        add(Field.clientMemory, clientMemoryBytes)
         add(Field.certificateNotAfter, certificateNotAfter)
         WireWriter.appendString(Field.expiringCertificate, expiringCertificate ?? "", to: &message)
         WireWriter.appendString(Field.zone, zone ?? "", to: &message)
@@ -108,6 +123,7 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.leaderHold, leaderHoldSeconds)
         for peer in peers { peer.append(field: Field.peers, to: &message) }
         for member in unfencedMembers { member.append(field: Field.unfencedMembers, to: &message) }
+        for client in clients { client.append(field: Field.clients, to: &message) }
     }
 
     /// Reads the report out of a `StatusResponse`, or of those of its fields that a decoder didn't know.
@@ -127,6 +143,10 @@ public struct MemberDetails: Equatable, Sendable {
                 emptyPasswordUsers = names
             case Field.memoryLimit: memoryLimitBytes = try reader.readUInt64(tag)
             case Field.memoryBudget: memoryBudgetBytes = try reader.readUInt64(tag)
+            case Field.clientMemoryLimit: clientMemoryLimitBytes = try reader.readUInt64(tag)
+            case Field.clientMemory: clientMemoryBytes = try reader.readUInt64(tag)
+            case Field.clients: clients.append(try ClientUsage(decoding: try reader.readBytes(tag)))
+            case Field.diskStalled: isDiskStalled = try reader.readBool(tag)
             case Field.sync: syncMicroseconds = try reader.readUInt64(tag)
             case Field.openFiles: openFiles = try reader.readUInt64(tag)
             case Field.openFileLimit: openFileLimit = try reader.readUInt64(tag)

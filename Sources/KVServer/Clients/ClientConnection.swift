@@ -12,8 +12,10 @@ protocol ClientConnection: AnyObject {
     var certificateName: String? { get }
     /// False once nothing more can be sent.
     var isOpen: Bool { get }
-    /// Bytes that the client has yet to take, all streams together.
-    var unsentBytes: Int { get }
+    /// Bytes that the client has yet to take, and bytes of its incomplete requests.
+    var bufferedBytes: (unsent: Int, partial: Int) { get }
+    /// Stops or resumes reading from the client. Returns whether reading is now paused.
+    func pauseReading(_ isPaused: Bool) -> Bool
     /// True when the socket has taken all but what waits for the client.
     var hasSentAll: Bool { get }
 
@@ -65,6 +67,13 @@ extension ClientConnection {
 }
 
 extension GRPCServerConnection: ClientConnection {
+    var bufferedBytes: (unsent: Int, partial: Int) { (outputBytes, partialMessageBytes) }
+
+    func pauseReading(_ isPaused: Bool) -> Bool {
+        isReadingPaused = isPaused
+        return isPaused
+    }
+
     var isTranscoding: Bool { false }
     func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {}
 }

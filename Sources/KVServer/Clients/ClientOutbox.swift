@@ -3,16 +3,13 @@ import HTTP2
 import Replica
 
 /// What is on its way to clients: one write per connection for everything that a turn of the replica
-/// answered, and what they all have yet to take.
+/// answered.
 final class ClientOutbox {
-    /// Unsent bytes of all connections together above which slow clients are held back early.
-    private static let crowdedBytes = 64 << 20
     /// Names node, cause and remedy beside an error.
     static let detailTrailer = "martlet-detail"
 
     private let nodeName: String
     let journal: CallJournal
-    private var unsentBytes = 0
     @exclusivity(unchecked) private var sessions: [ClientSession] = []
     /// The array that `sessions` changes places with while it is sent.
     @exclusivity(unchecked) private var spare: [ClientSession] = []
@@ -21,9 +18,6 @@ final class ClientOutbox {
         self.nodeName = nodeName
         self.journal = journal
     }
-
-    /// Whether so much waits in all that each client may hold less.
-    var isCrowded: Bool { unsentBytes > Self.crowdedBytes }
 
     /// The session has something to send at the end of this turn.
     func add(_ session: ClientSession) {
@@ -39,21 +33,9 @@ final class ClientOutbox {
         for session in spare {
             session.isInOutbox = false
             session.connection.flush()
-            if session.connection.isOpen { noteUnsentBytes(session) }
+            session.account.measure()
         }
         spare.removeAll(keepingCapacity: true)
-    }
-
-    func noteUnsentBytes(_ session: ClientSession) {
-        let unsent = session.connection.unsentBytes
-        unsentBytes += unsent - session.unsentBytes
-        session.unsentBytes = unsent
-    }
-
-    /// The session's connection is closed.
-    func forget(_ session: ClientSession) {
-        unsentBytes -= session.unsentBytes
-        session.unsentBytes = 0
     }
 
     /// Ends a stream with an error, and notes it.

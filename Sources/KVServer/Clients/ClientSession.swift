@@ -8,6 +8,15 @@ import SocketTransport
 /// A client's connection, with what the server keeps for it.
 final class ClientSession {
     let connection: any ClientConnection
+    let account: ClientAccount
+    private let usageTable: UsageTable
+    /// Where its load is counted: under its address, and the user of its latest login.
+    private var usageRow: UsageTable.Row
+    /// What has not been added to that row yet.
+    @exclusivity(unchecked) var traffic: UsageTable.Traffic = UsageTable.Traffic()
+    @exclusivity(unchecked) private var usageUser: Principal?
+    /// Password checks and value checks that wait for their thread.
+    var jobs: [StreamID: Cancellation] = [:]
     private let outbox: ClientOutbox
     private let ranges: RangeCalls
     var watches: [StreamID: WatchStream] = [:]
@@ -26,21 +35,39 @@ final class ClientSession {
     private var notes: [StreamID: [UInt8]] = [:]
     /// Streams whose client wants to be told when there is no leader.
     var leaderBound: Set<StreamID> = []
-    /// Bytes that waited when `ClientOutbox` last looked at them.
-    var unsentBytes = 0
     var silence = IdleConnections.Silence()
     /// Calls that are being traced.
     @exclusivity(unchecked) var spans: [StreamID: OpenSpan] = [:]
     @exclusivity(unchecked) var isInOutbox = false
 
     init(
-        _ connection: any ClientConnection, by owner: Principal?, outbox: ClientOutbox,
-        ranges: RangeCalls
+        _ connection: any ClientConnection, by owner: Principal?, budget: MemoryBudget,
+        usageTable: UsageTable, outbox: ClientOutbox, ranges: RangeCalls
     ) {
+        account = budget.openAccount(for: connection)
+        self.usageTable = usageTable
+        usageRow = usageTable.join(address: connection.remoteAddress, user: owner?.name ?? [])
         self.connection = connection
         self.owner = owner
         self.outbox = outbox
         self.ranges = ranges
+    }
+
+    /// The connection is closed.
+    func close() {
+        account.close()
+        usageTable.leave(updatedUsageRow())
+    }
+
+    func updatedUsageRow() -> UsageTable.Row {
+        usageRow.traffic.add(traffic)
+        traffic = UsageTable.Traffic()
+        return usageRow
+    }
+
+    func noteRenewal(_ message: [UInt8]) {
+        guard let request = try? LeaseKeepAliveRequest(decoding: message[...]) else { return }
+        usageTable.noteRenewal(of: request.id, in: usageRow)
     }
 
     /// Where the client is, as entries say it.
@@ -52,6 +79,10 @@ final class ClientSession {
     func note(_ principal: Principal, on stream: StreamID) {
         if let newest { principals[newest.stream] = newest.principal }
         newest = (stream, principal)
+        guard principal != usageUser else { return }
+        usageUser = principal
+        usageTable.leave(updatedUsageRow())
+        usageRow = usageTable.join(address: connection.remoteAddress, user: principal.name)
     }
 
     /// Who calls on a stream; nil for nobody.
@@ -87,7 +118,7 @@ final class ClientSession {
 
     /// The stream is over.
     func forget(_ stream: StreamID) {
-        watches.removeValue(forKey: stream)?.sendBacklog()
+        watches.removeValue(forKey: stream)?.endBacklog()
         if !coordination.isEmpty { coordination[stream] = nil }
         forgetPrincipal(on: stream)
         if !notes.isEmpty { notes[stream] = nil }
@@ -129,6 +160,7 @@ extension ClientSession: RangeStreamingCaller {
     func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast) {
         let call = UnaryCallTag(bits: tag)
         outbox.journal.answered(call, of: self, past)
+        traffic.sentBytes &+= UInt64(message.count)
         connection.sendUnary(call.stream, message)
         outbox.add(self)
     }

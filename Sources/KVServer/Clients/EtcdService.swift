@@ -26,7 +26,9 @@ final class EtcdService: GRPCService {
     private var leaderDemand: LeaderDemand!
     private var idleConnections: IdleConnections!
     private var sessions: [ObjectIdentifier: ClientSession] = [:]
-    private var isDownloading = false
+    private let downloads: SnapshotDownloads = SnapshotDownloads()
+    let budget: MemoryBudget
+    private let usageTable: UsageTable
     private let journal: CallJournal
     /// Of connections that are closed.
     private var formerTraffic = ClientTraffic()
@@ -39,6 +41,10 @@ final class EtcdService: GRPCService {
         self.host = host
         self.logger = logger
         drainedBytes = limits.drainedBytes
+        budget = MemoryBudget(
+            limitBytes: configuration.clientMemoryBytes, loop: replica.loop, logger: logger
+        ) { replica.submit($0) }
+        usageTable = UsageTable(loop: replica.loop)
         self.limits = CallLimits(configuration.callRates, loop: replica.loop)
         certificatesNameUsers = configuration.tls.certificatesNameUsers
         self.journal = journal
@@ -73,7 +79,8 @@ final class EtcdService: GRPCService {
 
     func connectionOpened(_ connection: some ClientConnection) {
         let session = ClientSession(
-            connection, by: owner(of: connection), outbox: outbox, ranges: ranges)
+            connection, by: owner(of: connection), budget: budget, usageTable: usageTable,
+            outbox: outbox, ranges: ranges)
         sessions[ObjectIdentifier(connection)] = session
         connection.attachment = session
     }
@@ -104,7 +111,7 @@ final class EtcdService: GRPCService {
 
     func connectionClosed(_ connection: some ClientConnection) {
         formerTraffic.add(connection)
-        sessions.removeValue(forKey: ObjectIdentifier(connection)).map(outbox.forget)
+        sessions.removeValue(forKey: ObjectIdentifier(connection))?.close()
     }
 
     /// Open connections of gRPC clients.
@@ -191,20 +198,24 @@ final class EtcdService: GRPCService {
         on connection: some ClientConnection
     ) {
         let tag = StreamTag(bits: tag)
+        let session = session(of: connection)
+        session.traffic.requests &+= 1
+        session.traffic.receivedBytes &+= UInt64(message.count)
         switch ServedCall(tag.method) {
-        case .replica(let kind):
-            unaryCalls.received(message, kind, on: stream, tag, of: session(of: connection))
+        case .replica(let kind): unaryCalls.received(message, kind, on: stream, tag, of: session)
+        case _ where session.account.isOverdrawn:
+            giveUp(stream, tag, of: session)
+            session.forget(stream)
+            session.refuse(stream, .overdrawn)
         case .keepAlive:
             keepAlives.received(message, tag.number)
             if isLast { keepAlives.ended(tag.number) }
-        case .watch: session(of: connection).watches[stream]?.received(message)
-        case .coordination: session(of: connection).coordination[stream]?.received(message)
+        case .watch: session.watches[stream]?.received(message)
+        case .coordination: session.coordination[stream]?.received(message)
         case .auth:
-            let call = WaitingCall(stream, tag.method, of: session(of: connection))
-            authCalls.received(message, tag.method, call)
+            authCalls.received(message, tag.method, WaitingCall(stream, tag.method, of: session))
         case .valueCheck:
-            let call = WaitingCall(stream, tag.method, of: session(of: connection))
-            replica.checkValues(message, by: call.principal, call.answer)
+            replica.checkValues(message, for: WaitingCall(stream, tag.method, of: session))
         case .local(let call):
             answer(tag.method, by: call, message, on: stream, of: connection)
         case .healthWatch: watchHealth(message, on: stream, of: connection)
@@ -250,13 +261,14 @@ final class EtcdService: GRPCService {
         case .keepAlive: keepAlives.cancel(tag.number)
         case .watch: replica.closeWatch(tag.number)
         case .coordination: session.coordination[stream]?.cancel()
-        case .local, .auth, .valueCheck, .healthWatch, .snapshot, nil: break
+        case .auth, .valueCheck: session.jobs[stream]?.cancel()
+        case .local, .healthWatch, .snapshot, nil: break
         }
     }
 
     func streamDrained(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
         let session = session(of: connection)
-        outbox.noteUnsentBytes(session)
+        session.account.measure()
         let tag = StreamTag(bits: tag)
         switch ServedCall(tag.method) {
         case .replica: unaryCalls.drained(tag)
@@ -266,7 +278,10 @@ final class EtcdService: GRPCService {
         }
     }
 
-    func readBatchComplete(on connection: GRPCServerConnection) {}
+    func readBatchComplete(on connection: GRPCServerConnection) {
+        let account: ClientAccount = session(of: connection).account
+        if account.partialBytes != connection.partialMessageBytes { account.measure() }
+    }
 
     // MARK: - What needs no replica
 
@@ -278,13 +293,15 @@ final class EtcdService: GRPCService {
         defer { session.forget(stream) }
         do throws(EtcdError) {
             let principal = session.principal(on: stream)
-            if let needsRoot = call.needsRoot,
+            let wantsClients: Bool = call == .status && MemberDetails.asksForClients(message[...])
+            if let needsRoot = wantsClients ? true : call.needsRoot,
                 let refusal = replica.refusal(of: principal, needsRoot: needsRoot)
             {
                 throw refusal
             }
             let answer = try call.answer(
-                message, from: replica.status, details: details(for: principal))
+                message, from: replica.status,
+                details: details(for: principal, withClients: wantsClients))
             journal.ended(method, .ok, stream, on: connection)
             connection.sendUnary(stream, answer)
         } catch {
@@ -293,8 +310,22 @@ final class EtcdService: GRPCService {
     }
 
     /// Only root may learn which accounts are unprotected.
-    private func details(for principal: Principal?) -> MemberDetails {
+    private func details(for principal: Principal?, withClients: Bool) -> MemberDetails {
         var details = host.report
+        if withClients {
+            budget.measureAll()
+            details.clients = usageTable.report(
+                open: sessions.values.map { session in
+                    let watches: Int = session.watches.values.reduce(0) {
+                        $0 + replica.watcherCount(on: $1.id)
+                    }
+                    return (session.updatedUsageRow(), watches, session.account.heldBytes)
+                })
+        }
+        details.clientMemoryLimitBytes = UInt64(budget.limitBytes)
+        details.clientMemoryBytes = UInt64(budget.usedBytes)
+        details.memoryBudgetBytes = MemoryLimit.current.dataBytes(beside: budget.limitBytes)
+        details.isDiskStalled = replica.status.isDiskStalled
         host.addClusterDetails(&details)
         if replica.refusal(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users
@@ -315,23 +346,19 @@ final class EtcdService: GRPCService {
         }
     }
 
-    /// One at a time: each writes the whole state to disk once.
     private func sendSnapshot(on stream: StreamID, of connection: any ClientConnection) {
         let session = session(of: connection)
         defer { session.forget(stream) }
         if let refusal = replica.refusal(of: session.principal(on: stream), needsRoot: true) {
             return outbox.refuse(stream, RequestFailure(refusal), on: connection)
         }
-        guard !isDownloading else {
-            let failure = RequestFailure(
-                .tooManyRequests, detail: "another snapshot is being downloaded; try again later")
-            return outbox.refuse(stream, failure, on: connection)
-        }
-        isDownloading = true
-        SnapshotDownload(
-            replica: replica, connection: connection, stream: stream, header: replica.status,
-            outbox: outbox
-        ) { [weak self] in self?.isDownloading = false }.start()
+        let download: SnapshotDownload = SnapshotDownload(
+            replica: replica, connection: connection, stream: stream, outbox: outbox,
+            queue: downloads)
+        guard !downloads.add(download) else { return }
+        let detail: String =
+            "\(SnapshotDownloads.maxWaiting) snapshots wait to be downloaded; retry later"
+        outbox.refuse(stream, RequestFailure(.tooManyRequests, detail: detail), on: connection)
     }
 
     // MARK: - Leadership

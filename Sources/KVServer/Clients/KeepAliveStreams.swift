@@ -29,8 +29,9 @@ final class KeepAliveStreams {
     func received(_ message: [UInt8], _ number: UInt64) {
         guard let stream = streams[number] else { return }
         stream.owedCount += 1
+        stream.session.noteRenewal(message)
         replica.call(
-            .leaseKeepAlive, message, by: stream.principal,
+            .leaseKeepAlive, message, by: stream.principal, account: stream.session.account,
             timeoutMicroseconds: stream.timeoutMicroseconds, for: stream)
     }
 
@@ -48,7 +49,7 @@ final class KeepAliveStreams {
 /// One such stream.
 private final class KeepAliveStream: ReplicaCaller {
     private let stream: StreamID
-    private let session: ClientSession
+    let session: ClientSession
     /// How long the client waits for each answer; nil if it didn't say.
     let timeoutMicroseconds: Microseconds?
     private let outbox: ClientOutbox
@@ -74,6 +75,7 @@ private final class KeepAliveStream: ReplicaCaller {
     func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast) {
         guard !isOver else { return }
         owedCount -= 1
+        session.traffic.sentBytes &+= UInt64(message.count)
         session.connection.sendMessage(stream, message)
         finishIfAnswered()
         outbox.add(session)

@@ -8,19 +8,13 @@ import Replica
 /// Large ranges on their way to clients: a thread reads them step by step, no faster than each
 /// client takes the bytes. Belongs to the event loop.
 ///
-/// The thread owns every view, so that the loop never has to take one apart. What slow clients can
-/// hold is bounded: `maxUnsentBytes` and then `crowdedChunkBytes` a range, and no view.
+/// The thread owns every view, so that the loop never has to take one apart. A slow client holds
+/// one chunk for each range, and no view.
 final class RangeStreams {
-    /// Ranges under way; more are refused.
-    static let maxOpen = 512
     /// Keys visited in one step, which is a millisecond or two of the thread's time.
     static let visitsPerStep = 16_384
     /// Bytes of one step.
     static let chunkBytes = 256 << 10
-    /// Unsent bytes of all ranges together above which the steps become small.
-    static let maxUnsentBytes = 32 << 20
-    /// Bytes of one step then.
-    static let crowdedChunkBytes = 16 << 10
     /// Age at which a view is replaced by a newer one.
     static let viewAge = TimeAmount.seconds(1)
     /// How long a client may take nothing.
@@ -55,6 +49,9 @@ final class RangeStreams {
     /// Told when a range was given out as a whole (nil), or why it wasn't.
     var ended: ((RequestID, RequestFailure?) -> Void)?
 
+    /// Told the size of a response before its bytes.
+    var measured: ((RequestID, Int) -> Void)?
+
     private let loop: any EventLoop
     private let drainedBytes: Int
     private let takeView: () -> StoreView
@@ -65,7 +62,6 @@ final class RangeStreams {
     private var leaving: [Outlet] = []
     /// Connections that may still hold the ends of ranges which count no more.
     private var sending: [ObjectIdentifier: any ClientConnection] = [:]
-    private var unsentBytes = 0
     /// When the thread got its newest view; nil if it has none.
     private var viewTakenAt: NIODeadline?
     private var hasReadSinceSweep = false
@@ -93,15 +89,6 @@ final class RangeStreams {
         _ request: RequestID, _ range: LargeResponse, on view: StoreView, to stream: StreamID,
         of connection: any ClientConnection, timeoutMicroseconds: Microseconds?
     ) {
-        if open.count + leaving.count >= Self.maxOpen { forgetLeft() }
-        guard open.count + leaving.count < Self.maxOpen else {
-            let detail = """
-                \(Self.maxOpen) large ranges are being read; try again later, or read fewer keys \
-                at once with a limit
-                """
-            ended?(request, RequestFailure(.tooManyRequests, detail: detail))
-            return
-        }
         let now = loop.now
         let patience = timeoutMicroseconds.map { TimeAmount.microseconds(Int64($0)) }
         open[request] = Open(
@@ -129,7 +116,6 @@ final class RangeStreams {
 
     private func remove(_ request: RequestID) -> Open? {
         guard let range = open.removeValue(forKey: request) else { return nil }
-        unsentBytes -= range.outlet.unsentBytes
         if open.isEmpty { viewTakenAt = nil }
         return range
     }
@@ -142,7 +128,6 @@ final class RangeStreams {
     private func looked(at before: Outlet, _ now: NIODeadline? = nil) -> Outlet {
         var outlet = before
         outlet.unsentBytes = outlet.connection.unsentBytes(outlet.stream)
-        unsentBytes += outlet.unsentBytes - before.unsentBytes
         if let now, outlet.unsentBytes < before.unsentBytes { outlet.progressAt = now }
         return outlet
     }
@@ -157,12 +142,11 @@ final class RangeStreams {
         }
         open[request]?.isReading = true
         hasReadSinceSweep = true
-        let bytes = unsentBytes > Self.maxUnsentBytes ? Self.crowdedChunkBytes : Self.chunkBytes
         let guarded = NIOLoopBound(self, eventLoop: loop)
         thread.submit { [view, loop] readers in
             if let view { readers.use(view) }
             let step = Result { () throws(EtcdError) in
-                try readers.step(request, visits: Self.visitsPerStep, bytes: bytes)
+                try readers.step(request, visits: Self.visitsPerStep, bytes: Self.chunkBytes)
             }
             loop.execute { guarded.value.stepped(request, step) }
         }
@@ -191,11 +175,9 @@ final class RangeStreams {
         }
     }
 
-    /// All bytes are given out; those that wait still count.
+    /// All bytes are given out, but the client may still stall.
     private func leave(_ request: RequestID, _ outlet: Outlet) {
         end(request, nil)
-        var outlet = outlet
-        outlet.unsentBytes = 0
         leaving.append(looked(at: outlet))
         if leaving[leaving.count - 1].unsentBytes == 0 { forgetLeft() }
     }
@@ -212,6 +194,7 @@ final class RangeStreams {
                 request, RequestFailure(error, detail: "read fewer keys at once with a limit"))
             return
         }
+        measured?(request, byteCount)
         range.outlet.connection.beginMessage(range.outlet.stream, byteCount: byteCount)
         readOn(request)
     }
@@ -249,7 +232,6 @@ final class RangeStreams {
     private func forgetLeft() {
         leaving.removeAll { outlet in
             guard outlet.connection.unsentBytes(outlet.stream) == 0 else { return false }
-            unsentBytes -= outlet.unsentBytes
             sending[ObjectIdentifier(outlet.connection)] = outlet.connection
             return true
         }

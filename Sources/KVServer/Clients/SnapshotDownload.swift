@@ -5,6 +5,31 @@ import HTTP2
 import NIOCore
 import Replica
 
+/// Runs downloads one at a time, because each writes the whole state to disk.
+final class SnapshotDownloads {
+    private var isRunning: Bool = false
+    private var waiting: [SnapshotDownload] = []
+
+    var hasWaiting: Bool { waiting.contains(where: \.isWanted) }
+
+    /// False if too many wait already.
+    func add(_ download: SnapshotDownload) -> Bool {
+        waiting.removeAll { !$0.isWanted }
+        guard waiting.count < Self.maxWaiting else { return false }
+        waiting.append(download)
+        if !isRunning { finished() }
+        return true
+    }
+
+    static let maxWaiting: Int = 100
+
+    fileprivate func finished() {
+        waiting.removeAll { !$0.isWanted }
+        isRunning = !waiting.isEmpty
+        if isRunning { waiting.removeFirst().start() }
+    }
+}
+
 /// Answers one Maintenance.Snapshot: the present state is written aside in the background, then its
 /// file is streamed, and the SHA-256 of it all behind.
 final class SnapshotDownload {
@@ -15,9 +40,9 @@ final class SnapshotDownload {
     private let replica: ReplicaLoop
     private let connection: any ClientConnection
     private let stream: StreamID
-    private let header: MemberStatus
+    private var header: MemberStatus
     private let outbox: ClientOutbox
-    private let finished: () -> Void
+    private let queue: SnapshotDownloads
     private var hash = SHA256()
     private lazy var source = SnapshotSource(
         file: "download-\(stream.rawValue)-\(ObjectIdentifier(self).hashValue).tmp")
@@ -27,17 +52,20 @@ final class SnapshotDownload {
 
     init(
         replica: ReplicaLoop, connection: any ClientConnection, stream: StreamID,
-        header: MemberStatus, outbox: ClientOutbox, finished: @escaping () -> Void
+        outbox: ClientOutbox, queue: SnapshotDownloads
     ) {
         self.outbox = outbox
-        self.finished = finished
+        self.queue = queue
         self.replica = replica
         self.connection = connection
         self.stream = stream
-        self.header = header
+        header = replica.status
     }
 
+    var isWanted: Bool { connection.isOpen && connection.tag(of: stream) != nil }
+
     func start() {
+        header = replica.status
         let job = replica.snapshotJob()
         let guarded = NIOLoopBound(self, eventLoop: replica.loop)
         let loop = replica.loop
@@ -65,7 +93,7 @@ final class SnapshotDownload {
         let guarded = NIOLoopBound(self, eventLoop: replica.loop)
         let loop = replica.loop
         guard connection.unsentBytes(stream) < Self.maxUnsentBytes else {
-            if holdsView, .now() - lastSentAt > RangeStreams.stallLimit {
+            if holdsView || queue.hasWaiting, .now() - lastSentAt > RangeStreams.stallLimit {
                 connection.reset(stream)
                 connection.flush()
                 return remove()
@@ -117,7 +145,7 @@ final class SnapshotDownload {
     }
 
     private func remove() {
-        finished()
         replica.inBackground { [source] disk in source.close(on: &disk) }
+        queue.finished()
     }
 }

@@ -29,6 +29,7 @@ struct UnaryCalls {
         let principal = session.takePrincipal(on: stream)
         let note = session.takeNote(on: stream)
         guard case .begun(let timeout) = UnaryStage(tag.number) else { return }
+        guard !session.account.isOverdrawn else { return session.refuse(stream, .overdrawn) }
         if case .member(let change) = kind, let invalid = change.invalidURL(in: message) {
             let detail = "\"\(invalid)\" isn't of the form http://HOST:PORT or https://HOST:PORT"
             return session.refuse(stream, RequestFailure(.invalidMemberURLs, detail: detail))
@@ -36,7 +37,8 @@ struct UnaryCalls {
         let call = UnaryCallTag(
             stream, tag.method, began: session.connection.lastReadNanoseconds)
         let request = replica.call(
-            kind, message, by: principal, from: session.origin, note: note,
+            kind, message, by: principal, account: session.account, from: session.origin,
+            note: note,
             timeoutMicroseconds: timeout, for: session, tag: call.bits)
         session.connection.setTag(
             stream, StreamTag(tag.method, UnaryStage.called(request).number).bits)
@@ -92,6 +94,7 @@ final class RangeCalls {
 
     init(_ streams: RangeStreams) {
         self.streams = streams
+        streams.measured = { [unowned self] in calls[$0]?.session.traffic.sentBytes &+= UInt64($1) }
         streams.ended = { [unowned self] in ended($0, $1) }
     }
 
@@ -105,6 +108,8 @@ final class RangeCalls {
         calls[range.request] = Call(
             session: session, tag: call, past: past,
             committedRevision: range.range.committedRevision)
+        // For the chunk that is being read. This is also what limits the number of open ranges.
+        session.account.reserve(RangeStreams.chunkBytes)
         streams.start(
             range.request, range.range, on: range.view, to: call.stream, of: session.connection,
             timeoutMicroseconds: range.timeoutMicroseconds)
@@ -112,16 +117,22 @@ final class RangeCalls {
 
     /// Gives a range up; nil if there is none.
     func cancel(_ request: RequestID) -> (tag: UInt64, past: CallPast)? {
-        guard let call = calls.removeValue(forKey: request) else { return nil }
+        guard let call = remove(request) else { return nil }
         streams.cancel(request)
         return (call.tag.bits, call.past)
     }
 
     func drained(_ request: RequestID) { streams.drained(request) }
 
+    private func remove(_ request: RequestID) -> Call? {
+        let call: Call? = calls.removeValue(forKey: request)
+        call?.session.account.reserve(-RangeStreams.chunkBytes)
+        return call
+    }
+
     /// A range is given out as a whole, or failed.
     private func ended(_ request: RequestID, _ failure: RequestFailure?) {
-        guard let call = calls.removeValue(forKey: request) else { return }
+        guard let call = remove(request) else { return }
         if let failure, let revision = call.committedRevision {
             let error = EtcdError.undeliverable(committedAt: revision, cause: failure.error)
             call.session.fail(call.tag, RequestFailure(error), call.past)
@@ -131,6 +142,7 @@ final class RangeCalls {
             call.session.finish(call.tag, call.past)
         }
         call.session.connection.flush()
+        call.session.account.measure()
     }
 }
 

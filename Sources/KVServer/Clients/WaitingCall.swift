@@ -30,6 +30,23 @@ struct WaitingCall {
         if tag.number != hasMessage { session.finish(stream, .withoutMessage) }
     }
 
+    /// Charges work that waits for a thread, which is cancelled if the client leaves. The caller must
+    /// call `end` afterwards.
+    func beginJob(byteCount: Int) -> (cancellation: Cancellation, end: () -> Void) {
+        let cancellation: Cancellation = Cancellation()
+        if session.connection.tag(of: call.stream) == nil { cancellation.cancel() }
+        let cost: Int = ClientAccount.cost(ofRequestBytes: byteCount)
+        session.jobs[call.stream] = cancellation
+        session.account.chargeRequest(cost)
+        return (
+            cancellation,
+            {
+                session.jobs[call.stream] = nil
+                session.account.chargeRequest(-cost)
+            }
+        )
+    }
+
     func answer(_ result: Result<[UInt8], RequestFailure>) {
         // A client that has given up was counted then.
         guard session.connection.tag(of: call.stream) != nil else { return }

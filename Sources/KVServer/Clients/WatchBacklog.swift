@@ -11,9 +11,15 @@ struct WatchBacklog {
     private var byteCount: Int?
     private var waiting: ArraySlice<WatchMessage> = []
 
+    /// The bytes that the connection has not been given yet.
+    private(set) var heldBytes: Int = 0
+
     var isEmpty: Bool { pieces.isEmpty && waiting.isEmpty }
 
-    mutating func append(_ message: WatchMessage) { waiting.append(message) }
+    mutating func append(_ message: WatchMessage) {
+        waiting.append(message)
+        heldBytes += message.byteCount
+    }
 
     /// Gives the connection about `byteLimit` bytes.
     mutating func send(
@@ -28,10 +34,12 @@ struct WatchBacklog {
                 connection.beginMessage(stream, byteCount: count)
             } else if let piece = pieces.popLast() {
                 connection.continueMessage(stream, piece)
+                heldBytes -= piece.count
                 sent += piece.count
             } else if let message = takeOldest() {
                 if message.rest.isEmpty {
                     connection.sendMessage(stream, message.head)
+                    heldBytes -= message.head.count
                     sent += message.head.count
                 } else {
                     pieces = message.rest.reversed() + [message.head]

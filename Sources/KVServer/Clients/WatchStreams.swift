@@ -16,13 +16,15 @@ final class WatchStream: ReplicaWatcher {
     private let session: ClientSession
     private let replica: ReplicaLoop
     private let outbox: ClientOutbox
-    /// Unsent bytes at which it is held back already while too much waits in all: many slow clients
-    /// hold no more than `ClientOutbox` allows, and this much for each stream.
+    /// Unsent bytes at which it is held back already while the memory budget is under pressure.
     private let drainedBytes: Int
     /// Set once, right after it is made.
     private(set) var id: WatchStreamID = 0
     private var isPaused = false
     private var backlog: WatchBacklog = WatchBacklog()
+    /// What the memory budget has been charged for the backlog.
+    private var reservedBytes: Int = 0
+    private var hasEnded: Bool = false
     private var step: Scheduled<Void>?
 
     init(
@@ -44,15 +46,16 @@ final class WatchStream: ReplicaWatcher {
 
     /// Takes a message for the client; one that doesn't read makes the stream pause.
     func watched(_ message: WatchMessage) {
+        session.traffic.sentBytes &+= UInt64(message.byteCount)
         if message.rest.isEmpty, backlog.isEmpty {
             session.connection.sendMessage(stream, message.head)
-            outbox.noteUnsentBytes(session)
             outbox.add(session)
             // A stream that has more to send than `drainedBytes` is sure to be told as drained.
-            let limit: Int = outbox.isCrowded ? drainedBytes : Self.maxUnsentBytes
+            let limit: Int = session.account.isUnderPressure ? drainedBytes : Self.maxUnsentBytes
             guard session.connection.unsentBytes(stream) > limit else { return }
         } else {
             backlog.append(message)
+            reserveBacklog()
             scheduleStep()
         }
         guard !isPaused else { return }
@@ -76,6 +79,7 @@ final class WatchStream: ReplicaWatcher {
             guard session.connection.tag(of: stream) != nil else { return }
             if hasDrained {
                 backlog.send(Self.stepBytes, on: stream, of: session.connection)
+                reserveBacklog()
                 outbox.add(session)
                 outbox.send()
             }
@@ -87,11 +91,19 @@ final class WatchStream: ReplicaWatcher {
 
     /// The stream is about to end, and a gRPC status cannot be sent within a message. Converting the
     /// rest for a JSON client would hold the loop, so its connection is closed in that case.
-    func sendBacklog() {
+    func endBacklog() {
+        hasEnded = true
+        reserveBacklog()
         guard session.connection.tag(of: stream) != nil, !session.connection.isTranscoding else {
             return
         }
         backlog.send(.max, on: stream, of: session.connection)
+    }
+
+    private func reserveBacklog() {
+        let held: Int = hasEnded ? 0 : backlog.heldBytes
+        session.account.reserve(held - reservedBytes)
+        reservedBytes = held
     }
 
     func watchFailed(_ error: EtcdError) {

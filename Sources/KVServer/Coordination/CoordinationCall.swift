@@ -28,7 +28,8 @@ final class CoordinationCall {
         self.session = session
         self.outbox = outbox
         store = StoreAccess(
-            replica: replica, principal: session.principal(on: stream), origin: session.origin)
+            replica: replica, principal: session.principal(on: stream), origin: session.origin,
+            account: session.account)
         timeoutMicroseconds = head.timeoutMicroseconds
     }
 
@@ -147,7 +148,7 @@ final class CoordinationCall {
         switch news {
         case .success(let message):
             session.connection.sendMessage(stream, message)
-            outbox.noteUnsentBytes(session)
+            session.account.measure()
             outbox.add(session)
             // It hears of the present leader when it has read of the former ones.
             if session.connection.unsentBytes(stream) > LeaderObserver.maxUnsentBytes {

@@ -11,6 +11,7 @@ struct StoreAccess {
     let principal: Principal?
     /// Where from, as entries say it.
     let origin: [UInt8]
+    let account: ClientAccount
 
     typealias Taker<Value> = (Result<Value, RequestFailure>) -> Void
 
@@ -74,7 +75,7 @@ struct StoreAccess {
             case .failure(let failure): take(.failure(failure))
             }
         }
-        replica.call(kind, message, by: principal, from: origin, for: callback)
+        replica.call(kind, message, by: principal, account: account, from: origin, for: callback)
     }
 
     /// Hears once that something has changed after a revision in any of these ranges; `tell` gets why it

@@ -259,7 +259,9 @@ final class GatewayCall: ClientConnection {
 
     var isOpen: Bool { state != .over }
     var remoteAddress: SocketAddress? { outlet.remoteAddress }
-    var unsentBytes: Int { outlet.unsentBytes }
+    /// The HTTP layer bounds incomplete bodies itself.
+    var bufferedBytes: (unsent: Int, partial: Int) { (outlet.unsentBytes, 0) }
+    func pauseReading(_ isPaused: Bool) -> Bool { false }
     var hasSentAll: Bool { outlet.unsentBytes == 0 }
     func unsentBytes(_ stream: StreamID) -> Int { outlet.unsentBytes }
     func tag(of stream: StreamID) -> UInt64? { isOpen ? tag : nil }

@@ -17,6 +17,8 @@ struct HealthEndpoints {
         case dataCorruption = "data_corruption"
         case serializableRead = "serializable_read"
         case linearizableRead = "linearizable_read"
+        /// Not in etcd.
+        case diskSync = "disk_sync"
     }
 
     private let replica: ReplicaLoop
@@ -39,7 +41,8 @@ struct HealthEndpoints {
         for path in ["/health", "/actuator/health"] { router.on(path, serve: health) }
         registerProbe("/livez", [.serializableRead], at: router)
         registerProbe(
-            "/readyz", [.dataCorruption, .serializableRead, .linearizableRead], at: router)
+            "/readyz", [.dataCorruption, .serializableRead, .linearizableRead, .diskSync],
+            at: router)
     }
 
     // MARK: - /health
@@ -87,12 +90,13 @@ struct HealthEndpoints {
         }
     }
 
-    /// What is known to be wrong without a read. The words are etcd's.
+    /// What is known to be wrong without a read, in etcd's words where it has some.
     private func standingReason(isLocal: Bool, excluding excluded: [String]) -> String? {
         let status = replica.status
         if let alarm = status.ownAlarms.first(where: { !excluded.contains($0.etcdName) }) {
             return "ALARM \(alarm.etcdName)"
         }
+        if !isLocal, status.isDiskStalled { return "DISK STALLED" }
         return isLocal || status.leader != nil ? nil : "RAFT NO LEADER"
     }
 
@@ -157,6 +161,10 @@ struct HealthEndpoints {
         case .dataCorruption:
             let isOn = replica.status.ownAlarms.contains { $0.kind == .corrupt }
             done(isOn ? "alarm activated: CORRUPT" : nil)
+        case .diskSync:
+            done(
+                replica.status.isDiskStalled
+                    ? "a write to the log has stalled; check the disk" : nil)
         case .serializableRead: call(.probe, for: exchange, done)
         case .linearizableRead where replica.restoreGate.mode != .open:
             done(replica.restoreGate.notice)

@@ -27,6 +27,9 @@ final class ReplicaLoop: @unchecked Sendable {
         /// The message, or its beginning.
         let request: [UInt8]
         let principal: Principal?
+        /// Who is charged for it, and how much; nil for the server's own requests.
+        let account: ClientAccount?
+        let cost: Int
 
         func past(_ wait: Answer.Wait = .none) -> CallPast {
             CallPast(request: request, principal: principal, wait: wait)
@@ -63,6 +66,8 @@ final class ReplicaLoop: @unchecked Sendable {
     @exclusivity(unchecked) private var spareEffects: [ReplicaEffect] = []
     /// Those of this turn.
     @exclusivity(unchecked) private var diskOperations: [DiskOperation] = []
+    /// Whether a call was cancelled since the last turn.
+    @exclusivity(unchecked) private var hasCancellations: Bool = false
     private var knownLeader: MemberID?
     /// What clients called; whoever serves them counts.
     let callCounts = CallCounts()
@@ -102,9 +107,10 @@ final class ReplicaLoop: @unchecked Sendable {
         self.audit = audit
         self.logger = logger
         self.stop = stop
-        let valueDesk = ValueDesk(loop: loop)
+        let valueDesk = ValueDesk(loop: loop, logger: logger)
         self.valueDesk = valueDesk
-        var settings = MemoryLimit.current.applied(to: configuration.replica, logger: logger)
+        var settings = MemoryLimit.current.applied(
+            to: configuration.replica, clientBytes: configuration.clientMemoryBytes, logger: logger)
         settings.maxRequestBytes = configuration.maxRequestBytes
         self.replica = Replica(
             recovered: recovered, settings: settings, attributes: attributes,
@@ -169,6 +175,8 @@ final class ReplicaLoop: @unchecked Sendable {
         return replica.allows(transaction, to: principal) ? nil : .permissionDenied
     }
 
+    func watcherCount(on stream: WatchStreamID) -> Int { replica.watcherCount(on: stream) }
+
     /// The present state of the map.
     func view() -> StoreView { replica.view() }
 
@@ -192,73 +200,69 @@ final class ReplicaLoop: @unchecked Sendable {
     @discardableResult
     func call(
         _ kind: ClientRequest.Kind, _ body: [UInt8], by principal: Principal? = nil,
-        from origin: @autoclosure () -> [UInt8] = [], note: [UInt8] = [],
+        account: ClientAccount? = nil, from origin: @autoclosure () -> [UInt8] = [],
+        note: [UInt8] = [],
         timeoutMicroseconds: Microseconds? = nil, for caller: any ReplicaCaller, tag: UInt64 = 0
     ) -> RequestID {
         let shown =
             body.count > Self.wholeRequestBytes ? Array(body.prefix(Self.keptRequestBytes)) : body
+        let cost: Int = ClientAccount.cost(ofRequestBytes: body.count)
+        account?.chargeRequest(cost)
         let id = calls.append(
             Call(
                 caller: caller, tag: tag, timeoutMicroseconds: timeoutMicroseconds,
-                request: shown, principal: principal))
+                request: shown, principal: principal, account: account, cost: cost))
         let wantsOrigin = replica.isAuthEnabled || !note.isEmpty || replica.keepsPrograms
-        let request = ClientRequest(
+        var request = ClientRequest(
             id: id, kind: kind, body: body, principal: principal,
             extras: !wantsOrigin ? [] : note.isEmpty ? origin() : note + origin(),
             timeoutMicroseconds: timeoutMicroseconds)
+        request.client = account?.id ?? 0
         submit(request)
         return id
     }
 
     private func submit(_ request: ClientRequest) {
-        if request.body.count > ValueDesk.promptBytes, valueDesk.hasRules, request.kind.bringsValues
-        {
-            checkAside(request)
-        } else {
-            requests.append(request)
-            scheduleTurn()
-        }
+        requests.append(request)
+        scheduleTurn()
     }
 
-    /// Has a large value checked while other calls go on.
-    private func checkAside(_ request: ClientRequest) {
-        valueDesk.check(request) { [unowned self] result in
-            // Its client may have given up meanwhile.
-            guard calls[request.id] != nil else { return }
+    @inline(__always)
+    private func removeCall(_ request: RequestID) -> Call? {
+        guard let call = calls.remove(request) else { return nil }
+        call.account?.chargeRequest(-call.cost)
+        return call
+    }
+
+    private func validate(_ request: ClientRequest) {
+        guard calls[request.id] != nil else { return }
+        valueDesk.validate(request) { [unowned self] result in
             switch result {
-            case .success(let checked):
-                requests.append(checked)
-                scheduleTurn()
+            case .success(let validated): submit(validated)
             case .failure(let failure):
-                guard let call = calls.remove(request.id) else { return }
-                // Who may not write hears that, and nothing of the rules.
-                let refusal = refusal(
-                    of: request.principal, writing: request.writes ?? TxnRequest())
-                call.caller.failed(
-                    call.tag, refusal.map { RequestFailure($0) } ?? failure, call.past())
+                carryOut(.fail(request.id, failure))
                 outlets?.turnEnded()
             }
         }
     }
 
     /// Says which values would be refused if the caller wrote them, by the rules that this member knows.
-    func checkValues(
-        _ message: [UInt8], by principal: Principal?,
-        _ take: @escaping (Result<[UInt8], RequestFailure>) -> Void
-    ) {
+    func checkValues(_ message: [UInt8], for call: WaitingCall) {
         do throws(EtcdError) {
             let values = try ValueCheckRequest(message)
-            if let refusal = refusal(of: principal, writing: values.puts) { throw refusal }
-            valueDesk.check(values, header: replica.status.header(), take)
+            if let refusal = refusal(of: call.principal, writing: values.puts) { throw refusal }
+            valueDesk.check(values, header: replica.status.header(), for: call)
         } catch {
-            take(.failure(RequestFailure(error)))
+            call.fail(error)
         }
     }
 
     /// Gives a call up whose answer nobody waits for; nil if it has been answered.
     @discardableResult
     func cancel(_ request: RequestID) -> (tag: UInt64, past: CallPast)? {
-        guard let call = calls.remove(request) else { return nil }
+        guard let call = removeCall(request) else { return nil }
+        valueDesk.cancel(request)
+        hasCancellations = true
         submit(.cancelled(request))
         return (call.tag, call.past())
     }
@@ -308,10 +312,13 @@ final class ReplicaLoop: @unchecked Sendable {
         for event in spareEvents { replica.handle(event, now: time, into: &effects) }
         spareEvents.removeAll(keepingCapacity: true)
         if !requests.isEmpty {
+            // A cancellation has been handled above, so its request must not be queued after it.
+            if hasCancellations { requests.removeAll { calls[$0.id] == nil } }
             let batch = requests
             requests.removeAll(keepingCapacity: true)
             replica.handle(.requests(batch), now: time, into: &effects)
         }
+        hasCancellations = false
         if replica.reservedKeysState != reservedKeysState { readRules() }
         entryTimes.note(replica.progress, at: clock.uptimeNanoseconds)
         carryOut()
@@ -321,9 +328,7 @@ final class ReplicaLoop: @unchecked Sendable {
     /// Takes over the rules for values as they are now.
     private func readRules() {
         reservedKeysState = replica.reservedKeysState
-        for fault in valueDesk.take(replica.storedRules()) {
-            logger.warning("a rule for values can't be read, and counts for nothing: \(fault)")
-        }
+        valueDesk.take(replica.storedRules())
     }
 
     private func armTimer() {
@@ -376,7 +381,7 @@ final class ReplicaLoop: @unchecked Sendable {
         switch effect {
         case .respond(let answers):
             for answer in answers {
-                guard let call = calls.remove(answer.request) else { continue }
+                guard let call = removeCall(answer.request) else { continue }
                 call.caller.answered(
                     call.tag, answer.message, call.past(answer.wait))
             }
@@ -384,7 +389,7 @@ final class ReplicaLoop: @unchecked Sendable {
             guard let caller = calls[request]?.caller as? any RangeStreamingCaller else {
                 return readAside(range, on: view, for: request)
             }
-            guard let call = calls.remove(request) else { return }
+            guard let call = removeCall(request) else { return }
             caller.answered(
                 call.tag,
                 with: PendingRange(
@@ -392,7 +397,7 @@ final class ReplicaLoop: @unchecked Sendable {
                     timeoutMicroseconds: call.timeoutMicroseconds),
                 call.past())
         case .fail(let request, let failure):
-            guard let call = calls.remove(request) else { return }
+            guard let call = removeCall(request) else { return }
             call.caller.failed(call.tag, failure, call.past())
         case .sendPeer(let peer, let frame): peers.send(frame, to: peer)
         case .peerTooOld(let peer): peers.tooOld(peer)
@@ -422,9 +427,19 @@ final class ReplicaLoop: @unchecked Sendable {
             logger.info(
                 "transferring leadership to a member with a higher priority",
                 metadata: ["to": "\(String(target, radix: 16))"])
-        case .checkAgain(let request):
+        case .validate(let request): validate(request)
+        case .checkAgain(var request):
             // By now the rules have been read.
-            if calls[request.id] != nil { submit(request) }
+            guard let call = calls[request.id] else { return }
+            request.client = call.account?.id ?? 0
+            submit(request)
+        case .diskStalled(true):
+            logger.error(
+                """
+                the disk is stalled: a write to the log has taken longer than the election timeout; \
+                this member is not ready, and hands leadership over if it can; check the disk
+                """)
+        case .diskStalled(false): logger.notice("the disk is no longer stalled")
         case .membersChanged:
             peers.membersChanged(status)
         case .compacting(let compaction): tell(of: compaction)
@@ -441,7 +456,7 @@ final class ReplicaLoop: @unchecked Sendable {
         storeThread.submit { _ in
             let result = Result { () throws(EtcdError) in try range.encodeAll(on: view) }
             self.loop.execute {
-                guard let call = self.calls.remove(request) else { return }
+                guard let call = self.removeCall(request) else { return }
                 switch result {
                 case .success(let message): call.caller.answered(call.tag, message, call.past())
                 case .failure(let error):

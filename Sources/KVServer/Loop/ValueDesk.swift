@@ -1,116 +1,139 @@
 import EtcdWire
 import KVCore
+import Logging
 import NIOCore
+import PrefixMap
 import Replica
-import ValueRules
+import Synchronization
 
-/// Knows the rules for values, and checks what clients write. Belongs to the event loop; large values are
-/// checked on a thread of its own.
+/// Validates values and compiles rules on a `FairWorker`: a few hundred bytes of YAML can take half a
+/// second. The event loop knows only which prefixes have a rule.
 ///
-/// `@unchecked Sendable`: the replica calls it on the loop alone.
+/// `@unchecked Sendable`: the worker's thread uses only `stored` and `logger`.
 final class ValueDesk: @unchecked Sendable {
-    /// Requests of more bytes are checked aside: a pattern may take a fifth of a microsecond for each byte.
-    static let promptBytes = 100 << 10
+    /// After this time, a request with further values lets other clients take their turns.
+    private static let stepTime: TimeAmount = .milliseconds(10)
     /// What one question about many values takes of the thread.
-    private static let checkTime = TimeAmount.milliseconds(100)
-    /// Prefixes that may have a rule: all of them are read again when one changes.
-    fileprivate static let maximumRules = 1_000
+    private static let checkTime: TimeAmount = .milliseconds(100)
 
-    /// Requests that wait for the thread may have so many bytes together.
-    private static let waitingBytesLimit = 64 << 20
+    private enum Step: Sendable {
+        case rejected(RequestFailure)
+        /// The values that are left, and the revision of the rules that the others passed.
+        case passed(rest: ArraySlice<PutRequest>, revision: Int64)
+    }
 
     private let loop: any EventLoop
-    @exclusivity(unchecked) private var waitingBytes = 0
-    @exclusivity(unchecked) private var checker = ValueChecker()
-    /// The stored rules by their text. Compiling a large schema again would stall the loop.
-    private var compiled: [[UInt8]: ValueRule] = [:]
-    private lazy var thread = WorkThread<Void>(niceness: Node.bulkNiceness, makeState: {})
+    private let logger: Logger
+    private let stored: Mutex<(rules: StoredRules, generation: UInt64)?> = Mutex(nil)
+    @exclusivity(unchecked) private var prefixes: PrefixMap<Void> = PrefixMap()
+    @exclusivity(unchecked) private var revision: Int64 = 0
+    private var validations: [RequestID: Cancellation] = [:]
+    private lazy var worker: FairWorker<ClientID, ValueChecker> = FairWorker(loop: loop) {
+        ValueChecker()
+    }
 
-    init(loop: any EventLoop) { self.loop = loop }
+    init(loop: any EventLoop, logger: Logger) { (self.loop, self.logger) = (loop, logger) }
 
-    /// Whether there is anything to check.
-    var hasRules: Bool { !checker.rules.isEmpty }
-
-    /// The checks that a replica makes by itself.
+    /// What the replica asks on the event loop.
     var checks: ValueChecks {
         ValueChecks(
-            fault: { [unowned self] in checker.fault(of: $0, under: $1) },
-            revision: { [unowned self] in checker.revision },
-            isExtendedRule: { (try? ValueRule(Array($0)))?.isExtended == true })
+            applies: { [unowned self] in applies(to: $0) },
+            revision: { [unowned self] in revision },
+            isExtendedRule: ValueChecker.isExtendedRule)
     }
 
-    /// Takes over the rules as they are stored; returns what is wrong with those that can't be read.
-    func take(_ stored: StoredRules) -> [String] {
-        var faults: [String] = []
-        var rules: [(prefix: [UInt8], value: ValueRule)] = []
-        let known = compiled
-        compiled = [:]
-        for (prefix, text) in stored.rules {
-            let key = String(decoding: ReservedKeys.rules + prefix, as: UTF8.self)
-            do throws(RuleFault) {
-                let rule = if let rule = known[text] { rule } else { try ValueRule(text) }
-                compiled[text] = rule
-                // Older members cannot read it, and all members must reach the same verdict.
-                guard stored.allowsExtendedRules || !rule.isExtended else {
-                    faults.append("\(key): it needs cluster version 6")
-                    continue
-                }
-                rules.append((prefix, rule))
-            } catch {
-                faults.append("\(key): \(error)")
-            }
+    private func applies(to key: ArraySlice<UInt8>) -> Bool {
+        guard let target = ValueChecker.ruledKey(of: key) else {
+            return key.starts(with: ReservedKeys.rules) || key.starts(with: ReservedKeys.history)
         }
-        checker = ValueChecker(rules: RuleSet(rules), revision: stored.revision)
-        return faults
+        return prefixes.entry(for: target) != nil
     }
 
-    /// Checks a request while the loop goes on.
-    func check(
+    /// Takes over the rules as they are stored, and logs those that cannot be read.
+    func take(_ rules: StoredRules) {
+        prefixes = PrefixMap(rules.rules.map { (prefix: $0.prefix, value: ()) })
+        revision = rules.revision
+        stored.withLock { $0 = (rules, ($0?.generation ?? 0) + 1) }
+        guard !prefixes.isEmpty else { return }
+        submit(for: 0, unless: Cancellation(), { _ in }, finish: { _ in })
+    }
+
+    /// Validates a request's values. There is no result after `cancel`.
+    func validate(
         _ request: ClientRequest, _ take: @escaping (Result<ClientRequest, RequestFailure>) -> Void
     ) {
-        submit(request.body.count, { $0.checked(request) }, take)
+        let cancellation: Cancellation = Cancellation()
+        validations[request.id] = cancellation
+        func step(_ values: ArraySlice<PutRequest>?, firstRevision: Int64?) {
+            submit(for: request.client, unless: cancellation) { checker in
+                Self.validate(values ?? request.newValues[...], with: checker)
+            } finish: { [self] outcome in
+                guard let outcome, !cancellation.isCancelled else { return }
+                switch outcome {
+                case .passed(let rest, let revision) where !rest.isEmpty:
+                    return step(rest, firstRevision: firstRevision ?? revision)
+                // If the rules have changed between the steps, apply has it validated again.
+                case .passed(_, let revision):
+                    take(.success(request.validated(byRules: firstRevision ?? revision)))
+                case .rejected(let failure): take(.failure(failure))
+                }
+                validations[request.id] = nil
+            }
+        }
+        step(nil, firstRevision: nil)
+    }
+
+    func cancel(_ request: RequestID) { validations.removeValue(forKey: request)?.cancel() }
+
+    private static func validate(_ values: ArraySlice<PutRequest>, with checker: ValueChecker)
+        -> Step
+    {
+        let end: NIODeadline = .now() + stepTime
+        var rest: ArraySlice<PutRequest> = values
+        while let put = rest.popFirst() {
+            if let fault = checker.fault(of: put.value, under: put.key) {
+                return .rejected(RequestFailure(fault, rejecting: put))
+            }
+            if .now() > end { break }
+        }
+        return .passed(rest: rest, revision: checker.revision)
     }
 
     /// Finds the values that would be refused, and answers with as many as a short time allows.
-    func check(
-        _ values: ValueCheckRequest, header: [UInt8],
-        _ take: @escaping (Result<[UInt8], RequestFailure>) -> Void
-    ) {
-        let byteCount = values.pairs.reduce(0) { $0 + $1.key.count + $1.value.count }
-        let answer = { @Sendable (checker: ValueChecker) -> Result<[UInt8], RequestFailure> in
-            let end = NIODeadline.now() + Self.checkTime
-            var response = ValueCheckResponse(header: header)
+    func check(_ values: ValueCheckRequest, header: [UInt8], for call: WaitingCall) {
+        let (cancellation, endJob) = call.beginJob(
+            byteCount: values.pairs.reduce(0) { $0 + $1.key.count + $1.value.count })
+        submit(for: call.session.account.id, unless: cancellation) { checker -> [UInt8] in
+            let end: NIODeadline = .now() + Self.checkTime
+            var response: ValueCheckResponse = ValueCheckResponse(header: header)
             for pair in values.pairs {
                 response.add(
                     pair, refusedBecause: checker.reason(against: pair.value, under: pair.key))
-                // Large values that somebody writes wait for this thread.
-                if NIODeadline.now() > end { break }
+                if .now() > end { break }
             }
-            return .success(response.encode())
+            return response.encode()
+        } finish: { message in
+            endJob()
+            if let message { call.answer(.success(message)) }
         }
-        submit(byteCount, answer, take)
     }
 
-    /// Has the thread do something with the rules as they are, unless too much waits for it.
-    private func submit<Value: Sendable>(
-        _ byteCount: Int,
-        _ work: @escaping @Sendable (ValueChecker) -> Result<Value, RequestFailure>,
-        _ take: @escaping (Result<Value, RequestFailure>) -> Void
+    /// Has the thread do something with the newest rules.
+    private func submit<Output: Sendable>(
+        for client: ClientID, unless cancellation: Cancellation,
+        _ work: @escaping @Sendable (ValueChecker) -> Output, finish: @escaping (Output?) -> Void
     ) {
-        let finish = NIOLoopBound(take, eventLoop: loop)
-        guard waitingBytes <= Self.waitingBytesLimit else {
-            let failure = RequestFailure(
-                .tooManyRequests, detail: "too many values wait to be checked; try again later")
-            return loop.execute { finish.value(.failure(failure)) }
-        }
-        waitingBytes += byteCount
-        thread.submit { [unowned self, checker] _ in
-            let result = work(checker)
-            loop.execute {
-                self.waitingBytes -= byteCount
-                finish.value(result)
+        let job = { @Sendable [self] (checker: inout ValueChecker) -> Output in
+            if let (rules, generation) = stored.withLock({ $0 }), generation != checker.generation {
+                checker.generation = generation
+                for fault in checker.load(rules) {
+                    logger.warning(
+                        "a rule for values can't be read, and counts for nothing: \(fault)")
+                }
             }
+            return work(checker)
         }
+        worker.submit(for: client, unless: cancellation, job, finish: finish)
     }
 }
 
@@ -132,112 +155,5 @@ extension ValueCheckRequest {
             return .put(put)
         }
         return puts
-    }
-}
-
-/// The rules at one moment.
-private struct ValueChecker: Sendable {
-    var rules = RuleSet()
-    /// When one of them changed last.
-    var revision: Int64 = 0
-
-    func fault(of value: ArraySlice<UInt8>, under key: ArraySlice<UInt8>) -> EtcdError? {
-        reason(against: value, under: key).map {
-            EtcdError(
-                code: .invalidArgument,
-                message: "martlet: \(String(decoding: key, as: UTF8.self)): \($0)")
-        }
-    }
-
-    /// Why a value may not be written under a key; nil if it may.
-    func reason(against value: ArraySlice<UInt8>, under key: ArraySlice<UInt8>) -> String? {
-        // Whatever rules say, they can be changed.
-        if key.isReservedKey, !key.starts(with: ReservedKeys.newValues) {
-            return reservedReason(against: value, under: key)
-        }
-        // New values of a rollout are to become those of the keys behind.
-        let key = key.isReservedKey ? key.dropFirst(ReservedKeys.newValues.count) : key
-        guard let entry = rules.rule(for: key), let fault = entry.value.check(Array(value)) else {
-            return nil
-        }
-        return "\(fault) (the rule for \(Self.text(entry.prefix[...])))"
-    }
-
-    private func reservedReason(
-        against value: ArraySlice<UInt8>, under key: ArraySlice<UInt8>
-    ) -> String? {
-        if key.starts(with: ReservedKeys.rules) {
-            let prefix = key.dropFirst(ReservedKeys.rules.count)
-            guard
-                rules.entries.count < ValueDesk.maximumRules
-                    || rules.entry(for: prefix)?.prefix.elementsEqual(prefix) == true
-            else {
-                return """
-                    there are \(ValueDesk.maximumRules) rules already; one for a shorter prefix may stand for many
-                    """
-            }
-            guard !prefix.isReservedKey else {
-                return "what the cluster goes by has rules of its own; make one for other keys"
-            }
-            do throws(RuleFault) {
-                _ = try ValueRule(Array(value))
-                return nil
-            } catch {
-                return "this is no rule: \(error)"
-            }
-        }
-        if key.starts(with: ReservedKeys.history) {
-            let count = Int(String(decoding: value, as: UTF8.self))
-            if count.map({ !KeptVersions.allowed.contains($0) }) ?? true {
-                return """
-                    the number of versions to keep is one from \(KeptVersions.allowed.lowerBound) to \
-                    \(KeptVersions.allowed.upperBound); kvctl history keep writes it
-                    """
-            }
-        }
-        return nil
-    }
-
-    private static func text(_ bytes: ArraySlice<UInt8>) -> String {
-        bytes.isEmpty ? "all keys" : String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// The request with the rules that it fits.
-    func checked(_ request: ClientRequest) -> Result<ClientRequest, RequestFailure> {
-        let checks = ValueChecks(fault: { fault(of: $0, under: $1) }, revision: { revision })
-        // What can't be read is refused by the replica.
-        if let failure = request.writes.flatMap(checks.failure) { return .failure(failure) }
-        var request = request
-        request.extras += EntryExtras(checkedRules: revision).encode()
-        return .success(request)
-    }
-}
-
-extension ClientRequest {
-    /// What the request may write; nil if it can't be read.
-    var writes: TxnRequest? {
-        switch kind {
-        case .put: (try? PutRequest(decoding: body[...])).map { TxnRequest($0) }
-        case .txn: try? TxnRequest(decoding: body[...])
-        case .memory: (try? LeaseTransaction(decoding: body[...]))?.transaction
-        case .range, .deleteRange, .compact, .leaseGrant, .leaseRevoke, .leaseKeepAlive,
-            .leaseTimeToLive, .leaseLeases, .memberList, .hashKV, .changeMembership, .member,
-            .moveLeader, .alarm, .auth, .barrier, .probe:
-            nil
-        }
-    }
-}
-
-extension ClientRequest.Kind {
-    /// Whether the request may hold values to be written.
-    var bringsValues: Bool {
-        switch self {
-        case .put, .txn, .memory(.provisional), .memory(.will): true
-        case .range, .deleteRange, .compact, .leaseGrant, .leaseRevoke, .leaseKeepAlive,
-            .leaseTimeToLive, .leaseLeases, .memberList, .hashKV, .changeMembership, .member,
-            .moveLeader, .alarm, .auth, .barrier, .probe, .memory(.history), .memory(.wills),
-            .memory(.changes), .memory(.purge):
-            false
-        }
     }
 }

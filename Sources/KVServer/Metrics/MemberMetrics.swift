@@ -28,6 +28,7 @@ struct MemberMetrics {
         add(status, to: &text)
         addSizes(status, to: &text)
         addTraffic(service, to: &text)
+        addOverload(status, service.budget, to: &text)
         addPlacement(to: &text)
         Self.add(replica.callCounts, to: &text)
         text.add(.exportedSpans, tracer?.exportedSpans)
@@ -88,6 +89,18 @@ struct MemberMetrics {
         text.add(.peerReceivedBytes, meters.map { (["From": $0.id], $0.meter.receivedBytes) })
         text.add(.peerSentFailures, meters.map { (["To": $0.id], $0.meter.failures) })
         text.add(.peerRoundTrips, meters.map { (["To": $0.id], $0.meter.roundTrips) })
+    }
+
+    private func addOverload(
+        _ status: MemberStatus, _ budget: MemoryBudget, to text: inout MetricsText
+    ) {
+        budget.measureAll()
+        text.add(.clientMemory, UInt64(budget.usedBytes))
+        text.add(.clientMemoryLimit, UInt64(budget.limitBytes))
+        text.add(.throttledConnections, UInt64(budget.throttledCount))
+        text.add(.evictedConnections, budget.evictionCount)
+        text.add(.queuedRequests, UInt64(status.queuedRequests))
+        text.add(.diskStalled, status.isDiskStalled)
     }
 
     private func addPlacement(to text: inout MetricsText) {

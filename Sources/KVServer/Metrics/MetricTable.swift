@@ -120,6 +120,22 @@ extension Metric {
         .gauge, "martlet_alarm_active", "Whether an alarm of this kind is on.")
     static let connections = Metric(
         .gauge, "martlet_client_connections", "Open connections of gRPC clients.")
+    static let clientMemory: Metric = Metric(
+        .gauge, "martlet_client_memory_bytes",
+        "Bytes held for clients: their requests and unsent responses.")
+    static let clientMemoryLimit: Metric = Metric(
+        .gauge, "martlet_client_memory_limit_bytes", "The budget for those bytes.")
+    static let throttledConnections: Metric = Metric(
+        .gauge, "martlet_client_connections_throttled",
+        "Connections that are paused because they exceed their share of the memory budget.")
+    static let evictedConnections: Metric = Metric(
+        .counter, "martlet_client_connections_evicted_total",
+        "Stalled connections that were closed because the memory budget was full.")
+    static let queuedRequests: Metric = Metric(
+        .gauge, "martlet_requests_queued", "Requests that wait for their turn.")
+    static let diskStalled: Metric = Metric(
+        .gauge, "martlet_disk_stalled",
+        "Whether a write to the log has been outstanding for an election timeout.")
     static let certificateExpiry = Metric(
         .gauge, "martlet_certificate_expiration_timestamp_seconds",
         "When the first certificate loaded for this use expires, in seconds since 1970.")

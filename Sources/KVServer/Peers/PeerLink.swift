@@ -65,6 +65,12 @@ final class PeerLink {
     private static let echoInterval = TimeAmount.seconds(1)
     /// When the peer was asked for an echo that hasn't come.
     private var askedForEcho: NIODeadline?
+    /// How long that echo has been awaited, not counting pauses of this process.
+    private var silence: TimeAmount = .zero
+    /// Doubles when a silent connection is replaced: on a slow link, an echo may just be waiting
+    /// behind entries.
+    private var silenceFactor: Int = 1
+    private static let maxSilenceFactor: Int = 16
 
     init(
         peer: MemberID, endpoints: [Endpoint], dialer: PeerDialer, hello: @escaping () -> PeerHello,
@@ -163,18 +169,30 @@ final class PeerLink {
             .writeBufferWaterMark,
             value: .init(low: Self.maxUnsentBytes / 2, high: Self.maxUnsentBytes))
         channel.writeAndFlush(PeerFraming.frame(hello().encoded()), promise: nil)
+        loop.assumeIsolated().scheduleTask(in: dialer.timeouts.handshake) {
+            [weak self, weak channel] in
+            if let self, let channel, self.channel === channel, !isWelcome { self.channel?.abort() }
+        }
     }
 
     /// The peer sent a frame of this size on its own link.
     func noteReceived(byteCount: Int) { meter.receivedBytes &+= UInt64(byteCount) }
 
-    /// Measures a round trip now and then, as long as this connection is there.
+    /// Measures a round trip now and then, and replaces the connection if the peer stays silent: a
+    /// proxy may acknowledge bytes that it never delivers.
     private func askForEcho(on asked: SocketChannel) {
         guard channel === asked, isWelcome else { return }
         if askedForEcho == nil {
-            askedForEcho = .now()
+            (askedForEcho, silence) = (.now(), .zero)
             send(PeerEcho.frame)
             flush()
+        } else {
+            silence += Self.echoInterval
+            guard silence < dialer.timeouts.echo * silenceFactor else {
+                logger.warning("the peer does not respond; replacing the connection to it")
+                silenceFactor = min(2 * silenceFactor, Self.maxSilenceFactor)
+                return asked.abort()
+            }
         }
         let guarded = NIOLoopBound((self, asked), eventLoop: loop)
         loop.scheduleTask(in: Self.echoInterval) {
@@ -186,6 +204,7 @@ final class PeerLink {
     private func answered(_ channel: Channel, _ frame: [UInt8]) {
         if isWelcome, PeerEcho.isEcho(frame), let asked = askedForEcho {
             askedForEcho = nil
+            if silence == .zero { silenceFactor = max(1, silenceFactor / 2) }
             meter.addRoundTrip(nanoseconds: (.now() - asked).nanoseconds)
             return
         }

@@ -11,6 +11,8 @@ struct PeerTimeouts: Sendable {
     var handshake: TimeAmount { scaled(5) }
     /// How long sent bytes may stay unacknowledged.
     var acknowledgement: TimeAmount { scaled(5) }
+    /// How long an echo may stay unanswered before the connection is replaced.
+    var echo: TimeAmount { scaled(3) }
     /// How long a snapshot transfer may make no progress.
     var snapshot: TimeAmount { max(SnapshotFrames.patience, scaled(10)) }
     /// How long a joining member looks for its cluster, whose members may be starting too.

@@ -90,6 +90,13 @@ enum FlagTable {
                 0 for no limit.
                 """)),
         Flag(
+            "client-memory-bytes", .member, .number, usual: "0",
+            .honoured(
+                """
+                Memory for the requests and unsent responses of all clients; at least 16 MiB. 0 \
+                chooses an eighth of the memory limit, up to 256 MiB.
+                """)),
+        Flag(
             "watch-progress-notify-interval",
             older: ["experimental-watch-progress-notify-interval"], .member, .duration,
             usual: "10m",

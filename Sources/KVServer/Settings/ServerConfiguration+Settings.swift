@@ -93,6 +93,7 @@ extension ServerConfiguration {
         audit = try AuditLog.Settings(settings, dataDirectory: dataDirectory)
         callRates.connection = try Self.rate("connection-rate-limit", settings)
         callRates.user = try Self.rate("user-rate-limit", settings)
+        clientMemoryBytes = try Self.clientMemoryBytes(settings) ?? clientMemoryBytes
         waitsForMembers = settings.truth(FlagTable.waiting)
         servesJSON = settings.truth("enable-grpc-gateway")
         allowedOrigins = try Self.origins(settings)
@@ -131,6 +132,13 @@ extension ServerConfiguration {
         _ flag: String, _ settings: GivenSettings
     ) throws(StartupError) -> Int {
         Int(try settings.number(flag, in: 0...Int64(Int32.max)))
+    }
+
+    /// Nil for the default.
+    private static func clientMemoryBytes(_ settings: GivenSettings) throws(StartupError) -> Int? {
+        let flag: String = "client-memory-bytes"
+        guard try settings.number(flag, in: .min ... .max) != 0 else { return nil }
+        return Int(try settings.number(flag, in: Int64(MemoryLimit.minClientBytes)...1 << 40))
     }
 
     /// Origins as browsers send them: without the slash that people copy along.

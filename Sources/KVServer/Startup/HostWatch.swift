@@ -72,7 +72,6 @@ final class HostWatch: @unchecked Sendable {
         report.clientFileLimit = UInt64(openFiles.clientCeiling)
         report.dataDirectory = directory
         report.memoryLimitBytes = MemoryLimit.current.bytes
-        report.memoryBudgetBytes = MemoryLimit.current.dataBytes
         if let finding, finding.time + Self.longestUse >= .now() {
             report.openFiles = finding.openFiles
             report.dataBytes = finding.dataBytes

@@ -4,7 +4,7 @@ import Replica
 
 /// The tightest limit on this process's memory: its cgroup's, an rlimit, or the machine's RAM.
 struct MemoryLimit: Equatable, Sendable {
-    /// For the program, thread stacks, the log's tail and network buffers.
+    /// For the program, thread stacks, the log's tail and peers' buffers.
     private static let reservedBytes: UInt64 = 128 << 20
     /// Memory for each byte that counts towards the quota: about 1.4 for small keys, twice that
     /// while a snapshot is taken, and 0.1 for the change history.
@@ -24,19 +24,37 @@ struct MemoryLimit: Equatable, Sendable {
         let ram = MemoryLimit(
             bytes: pages > 0 ? pages * UInt64(getpagesize()) : .max, source: "RAM")
         return (cgroupLimits(reading: KernelFile.read) + resourceLimits)
-            .reduce(ram) { $1.dataBytes < $0.dataBytes ? $1 : $0 }
+            .reduce(ram) { $1.residentBytes < $0.residentBytes ? $1 : $0 }
     }()
 
-    /// The largest quota that fits.
-    var dataBytes: UInt64 {
-        let resident = bytes - (limitsMappings ? min(Self.unusedMappingBytes, bytes / 2) : 0)
-        return (resident - min(Self.reservedBytes, resident / 2)) / Self.bytesPerDataByte
+    private var residentBytes: UInt64 {
+        bytes - (limitsMappings ? min(Self.unusedMappingBytes, bytes / 2) : 0)
+    }
+
+    /// The default of `--client-memory-bytes`.
+    var defaultClientBytes: Int {
+        Int(min(256 << 20, max(UInt64(Self.minClientBytes), residentBytes / 8)))
+    }
+
+    /// Room for a few requests and responses of the largest default size.
+    static let minClientBytes: Int = 16 << 20
+
+    /// The largest quota that fits beside the client memory budget.
+    func dataBytes(beside clientBytes: Int) -> UInt64 {
+        let rest: UInt64 = residentBytes - min(Self.reservedBytes, residentBytes / 2)
+        // A budget that does not fit must not make every write compact the history.
+        return (rest - min(UInt64(clientBytes), rest * 7 / 8)) / Self.bytesPerDataByte
     }
 
     /// Settings under which history is compacted before this limit is reached.
-    func applied(to settings: ReplicaSettings, logger: Logger) -> ReplicaSettings {
+    func applied(to settings: ReplicaSettings, clientBytes: Int, logger: Logger) -> ReplicaSettings
+    {
+        let dataBytes: UInt64 = dataBytes(beside: clientBytes)
         var settings = settings
         settings.history.memoryBudgetBytes = dataBytes
+        // The memory budget holds clients back long before this count does.
+        settings.maxParkedRequests = max(
+            settings.maxParkedRequests, 2 * (clientBytes / ClientAccount.cost(ofRequestBytes: 0)))
         // A restart reads the log since the last snapshot into memory.
         settings.snapshotLogBytes = min(settings.snapshotLogBytes, Int(clamping: dataBytes / 2))
         if settings.store.quotaBytes > dataBytes {

@@ -40,6 +40,8 @@ struct ServerConfiguration: Sendable {
     /// Passwords and tokens.
     var users = UserSettings()
     var callRates = CallLimits.Rates()
+    /// The limit of the `MemoryBudget`.
+    var clientMemoryBytes: Int = MemoryLimit.current.defaultClientBytes
     /// Where changes are written down; nil for nowhere.
     var audit: AuditLog.Settings?
     /// How long the loop looks for work before it sleeps, while work is frequent.

@@ -55,8 +55,8 @@ final class AuthCalls {
         _ call: AuthCall, _ message: [UInt8], by principal: Principal?, _ waiting: WaitingCall
     ) {
         replica.call(
-            .auth(call), message, by: principal, from: waiting.session.origin,
-            for: AnswerCallback(waiting.answer))
+            .auth(call), message, by: principal, account: waiting.session.account,
+            from: waiting.session.origin, for: AnswerCallback(waiting.answer))
     }
 
     private func make(_ change: AuthChange, by principal: Principal?, _ waiting: WaitingCall) {
@@ -121,20 +121,26 @@ final class AuthCalls {
         }
         let allowed = AnswerCallback { [unowned self] result in
             guard case .success = result else { return waiting.answer(result) }
-            passwords.hash(password, for: principal?.name ?? []) { [unowned self] hash in
-                guard let hash else { return waiting.fail(.tooManyRequests, detail: Self.crowded) }
+            passwords.hash(password, for: principal?.name ?? [], waiting) { [unowned self] hash in
+                guard let hash else {
+                    return waiting.fail(
+                        EtcdError(
+                            code: .internal, message: "martlet: bcrypt failed to hash the password")
+                    )
+                }
                 make(change(hash), by: principal, waiting)
             }
         }
-        replica.call(.auth(.permission), [], by: principal, for: allowed)
+        replica.call(
+            .auth(.permission), [], by: principal, account: waiting.session.account, for: allowed)
     }
-
-    private static let crowded = "too many passwords wait to be checked; try again later"
 
     // MARK: - Logging in
 
     private func logIn(_ name: [UInt8], _ password: [UInt8], _ waiting: WaitingCall) {
+        waiting.session.account.chargeRequest(password.count)
         let known = AnswerCallback { [unowned self] result in
+            waiting.session.account.chargeRequest(-password.count)
             switch result {
             case .failure: waiting.answer(result)
             case .success(let bytes):
@@ -144,7 +150,7 @@ final class AuthCalls {
                 logIn(name, password, record, waiting)
             }
         }
-        replica.call(.auth(.password), name, for: known)
+        replica.call(.auth(.password), name, account: waiting.session.account, for: known)
     }
 
     private func logIn(
@@ -161,12 +167,9 @@ final class AuthCalls {
         }
         // Others may be what somebody typed into the wrong field.
         let waiting = waiting.showing(name)
-        passwords.check(password, of: name, hash: hash) { [unowned self] isRight in
-            switch isRight {
-            case nil: waiting.fail(.tooManyRequests, detail: Self.crowded)
-            case false?: waiting.fail(.authenticationFailed)
-            case true?: hand(name, provenAt: record.revision, waiting)
-            }
+        passwords.check(password, of: name, hash: hash, for: waiting) { [unowned self] isRight in
+            guard isRight else { return waiting.fail(.authenticationFailed) }
+            hand(name, provenAt: record.revision, waiting)
         }
     }
 

@@ -1,117 +1,88 @@
 import Crypto
 import NIOCore
+import Synchronization
 
-/// Hashes passwords and checks them, on a thread of its own, because each takes tens of milliseconds.
+/// Hashes passwords and checks them on a `FairWorker`, because each takes tens of milliseconds.
 /// Belongs to the event loop.
 ///
-/// Users take turns, so that somebody who guesses at one password doesn't keep others waiting. What was
-/// right once is remembered as a quick hash whose key never leaves this process: whoever logs in for each
-/// call, as command lines do, is let in at once.
+/// Users take turns, so that somebody who guesses at one password doesn't keep others waiting. A
+/// correct password is cached, so a burst of logins as one user costs one bcrypt.
 final class PasswordDesk {
-    /// Checks that wait, of one user and of all.
-    private static let maxWaiting = 8
-    private static let maxWaitingInAll = 1_000
-    /// Passwords that are remembered.
-    private static let maxKnown = 10_000
-
-    private typealias Work = (_ done: @escaping () -> Void) -> Void
-
-    private let loop: any EventLoop
     private let cost: Int
-    private let thread = WorkThread<Void>(niceness: Node.bulkNiceness, makeState: {})
-    private let key = SymmetricKey(size: .bits256)
-    /// By user: what bcrypt made of the password, and what is remembered of it.
-    private var known: [[UInt8]: (hash: [UInt8], code: [UInt8])] = [:]
-    private var waiting: [[UInt8]: [Work]] = [:]
-    /// Users with something waiting, in the order of their turns.
-    private var turns: [[UInt8]] = []
-    private var waitingCount = 0
-    private var isBusy = false
+    private let worker: FairWorker<[UInt8], Void>
+    private let cache: PasswordCache = PasswordCache()
 
     init(loop: any EventLoop, cost: Int) {
-        self.loop = loop
         self.cost = cost
+        worker = FairWorker(loop: loop, makeState: {})
     }
 
     /// Whether nobody waits for an answer.
-    var isIdle: Bool { !isBusy && waitingCount == 0 }
+    var isIdle: Bool { worker.isIdle }
 
-    func close() { thread.close() }
+    func close() { worker.close() }
 
-    /// Checks a user's password; nil as the answer: too many wait.
+    /// Checks a user's password. There is no answer if the client leaves first.
     func check(
-        _ password: [UInt8], of user: [UInt8], hash: [UInt8], _ answer: @escaping (Bool?) -> Void
+        _ password: [UInt8], of user: [UInt8], hash: [UInt8], for call: WaitingCall,
+        _ answer: @escaping (Bool) -> Void
     ) {
-        let code = code(for: password)
-        if let known = known[user], known.hash == hash,
-            Secrets.areEqual(known.code[...], code[...])
-        {
-            return answer(true)
-        }
-        run(for: user) {
-            Bcrypt.matches(password, hash)
-        } answer: { [unowned self] isRight in
-            if isRight == true {
-                if known.count >= Self.maxKnown { known.removeAll() }
-                known[user] = (hash, code)
-            }
-            answer(isRight)
+        guard !cache.contains(password, of: user, hash: hash) else { return answer(true) }
+        run(for: user, call, byteCount: password.count, answer: answer) { [cache] in
+            // An earlier login may have cached it while this one waited.
+            if cache.contains(password, of: user, hash: hash) { return true }
+            guard Bcrypt.matches(password, hash) else { return false }
+            cache.insert(password, of: user, hash: hash)
+            return true
         }
     }
 
-    /// Hashes a new password; nil as the answer: too many wait.
-    func hash(_ password: [UInt8], for user: [UInt8], _ answer: @escaping ([UInt8]?) -> Void) {
-        let cost = cost
-        run(for: user) {
+    /// Hashes a new password; nil if bcrypt fails.
+    func hash(
+        _ password: [UInt8], for user: [UInt8], _ call: WaitingCall,
+        _ answer: @escaping ([UInt8]?) -> Void
+    ) {
+        run(for: user, call, byteCount: password.count, answer: answer) { [cost] in
             Bcrypt.hash(password, cost: cost)
-        } answer: {
-            answer($0 ?? nil)
+        }
+    }
+
+    private func run<Output: Sendable>(
+        for user: [UInt8], _ call: WaitingCall, byteCount: Int, answer: @escaping (Output) -> Void,
+        _ work: @escaping @Sendable () -> Output
+    ) {
+        let (cancellation, end) = call.beginJob(byteCount: byteCount)
+        worker.submit(for: user, unless: cancellation) { _ -> Output in
+            work()
+        } finish: { output in
+            end()
+            output.map(answer)
+        }
+    }
+}
+
+/// Correct passwords, as quick hashes whose key never leaves this process.
+private final class PasswordCache: Sendable {
+    private static let maxCount: Int = 10_000
+
+    private let key: SymmetricKey = SymmetricKey(size: .bits256)
+    /// By user: the bcrypt hash that the password matched, and its quick hash.
+    private let known: Mutex<[[UInt8]: (hash: [UInt8], code: [UInt8])]> = Mutex([:])
+
+    func contains(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) -> Bool {
+        guard let entry = known.withLock({ $0[user] }), entry.hash == hash else { return false }
+        return Secrets.areEqual(entry.code[...], code(for: password)[...])
+    }
+
+    func insert(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) {
+        let code: [UInt8] = code(for: password)
+        known.withLock { known in
+            if known.count >= Self.maxCount { known.removeAll() }
+            known[user] = (hash, code)
         }
     }
 
     private func code(for password: [UInt8]) -> [UInt8] {
         Array(HMAC<SHA256>.authenticationCode(for: password, using: key))
-    }
-
-    // MARK: - Turns
-
-    private func run<Result: Sendable>(
-        for user: [UInt8], _ work: @escaping @Sendable () -> Result,
-        answer: @escaping (Result?) -> Void
-    ) {
-        guard waitingCount < Self.maxWaitingInAll,
-            waiting[user, default: []].count < Self.maxWaiting
-        else { return answer(nil) }
-        if waiting[user] == nil { turns.append(user) }
-        waitingCount += 1
-        waiting[user, default: []].append { [loop, thread] done in
-            let finish = NIOLoopBound(
-                { (result: Result) in
-                    answer(result); done()
-                }, eventLoop: loop)
-            thread.submit { _ in
-                let result = work()
-                loop.execute { finish.value(result) }
-            }
-        }
-        next()
-    }
-
-    private func next() {
-        guard !isBusy, let user = turns.first, var works = waiting[user] else { return }
-        turns.removeFirst()
-        let work = works.removeFirst()
-        waitingCount -= 1
-        if works.isEmpty {
-            waiting[user] = nil
-        } else {
-            waiting[user] = works
-            turns.append(user)
-        }
-        isBusy = true
-        work { [unowned self] in
-            isBusy = false
-            next()
-        }
     }
 }

@@ -19,6 +19,8 @@ public final class GRPCServerConnection {
     @exclusivity(unchecked) private var attached: AnyObject?
     /// Hands out events that came up while flushing.
     var dispatch: (() -> Void)?
+    /// Reads again if a read was held back.
+    var resumeReading: (() -> Void)?
     /// How bytes leave past the pipeline; nil if they don't.
     @exclusivity(unchecked) var directWrite: ((ByteBuffer) -> Void)?
 
@@ -38,6 +40,7 @@ public final class GRPCServerConnection {
     func detach() {
         context = nil
         dispatch = nil
+        resumeReading = nil
         directWrite = nil
     }
 
@@ -98,6 +101,25 @@ public final class GRPCServerConnection {
 
     /// Bytes that wait for the client's windows or the socket, all streams together.
     public var unsentBytes: Int { core.engine.unsentBytes }
+
+    /// `unsentBytes`, and what has left the streams but waits for a full socket.
+    public var outputBytes: Int {
+        guard !core.engine.isWritable else { return unsentBytes }
+        return unsentBytes + ((try? channel?.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0)
+    }
+
+    /// Bytes of messages that have arrived in part.
+    public var partialMessageBytes: Int { core.engine.assemblyBytes }
+
+    /// While set, nothing is read after the next read, so that TCP slows the client down.
+    public var isReadingPaused: Bool {
+        get { isPaused }
+        set {
+            isPaused = newValue
+            if !newValue { resumeReading?() }
+        }
+    }
+    @exclusivity(unchecked) private var isPaused: Bool = false
 
     /// Bytes that wait on one stream; 0 when it is gone.
     public func unsentBytes(_ stream: StreamID) -> Int {

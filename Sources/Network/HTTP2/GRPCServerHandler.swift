@@ -60,6 +60,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         isStarted = true
         connection.attach(context)
         connection.dispatch = { [unowned self] in self.dispatchEvents() }
+        connection.resumeReading = { [unowned self] in self.resumeReading(context) }
         service.connectionOpened(connection)
         connection.flush()
     }
@@ -98,12 +99,13 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         if isWritable {
             connection.flush()
             plain?.closeFinished()
-            if holdsRead {
-                holdsRead = false
-                context.read()
-            }
+            resumeReading(context)
         }
         context.fireChannelWritabilityChanged()
+    }
+
+    private func resumeReading(_ context: ChannelHandlerContext) {
+        if holdsRead, asksForBytes() { context.read() }
     }
 
     /// A failed socket is closed.
@@ -143,14 +145,15 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
 
     /// Whether to read on; if not, `read` is called on the pipeline later.
     package func asksForBytes() -> Bool {
-        holdsRead = !connection.core.engine.isWritable
+        holdsRead = !connection.core.engine.isWritable || connection.isReadingPaused
         return !holdsRead
     }
 
     /// From now on bytes leave this way instead of through the pipeline. To be called once the
     /// handler is in it.
     package func write(by write: @escaping (ByteBuffer) -> Void) {
-        connection.directWrite = write
+        // A closed connection would never release it.
+        if connection.isOpen { connection.directWrite = write }
     }
 
     /// Hands out events until there are none. A call of the service may flush, which may bring up

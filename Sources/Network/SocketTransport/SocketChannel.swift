@@ -170,10 +170,11 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     }
 
     /// From the next read on gives what comes to a handler that is alone in the pipeline. To be
-    /// called on the loop. Without effect on a secured channel.
+    /// called on the loop. Without effect on a secured channel, or on a closed one, which would
+    /// never release the handler.
     package func read(by handler: any DirectHandler) {
         loop.assertInEventLoop()
-        if !isSecured { directHandler = handler }
+        if !isSecured, isOpen { directHandler = handler }
     }
 
     /// To be called before such a handler is added.

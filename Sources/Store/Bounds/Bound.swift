@@ -20,10 +20,10 @@ public enum Bound: Int, CaseIterable, Sendable {
     case watchChanges, watchRow, watchStream, watchFanOut, watchFragment, watchKeys
     case watchMatches, watchSuspended, watchPublishing, watchReview
     // Replica.
-    case directRange, transactionOperations, parkedCalls, unsyncedBytes, unsentBytes, forwardFrame
+    case directRange, transactionOperations, parkedCalls, unsyncedBytes, forwardFrame
     case recordedLeases, snapshotLogBytes, snapshotEntries, snapshotFrame, retainedEntries
     case retainedBytes, tailBytes, watchCatchUp, leaseShards, watchMessages
-    case willShards
+    case willShards, turnWork, writeWindow, applyBacklog, unappliedBytes
     // Queues, which are made shorter when most of what they hold is gone.
     case ringSetAside, ringShortened, tailShortened, inflightShortened, watchQueueShortened
     case deadlinesSwept, leaseDeadlinesSwept, cancelledReadsSwept

@@ -57,7 +57,7 @@ extension Replica {
     /// Calls that wait here.
     package var waitingCalls: Int {
         writes.pending.count + reads.pending.count + leases.pendingCount
-            + clusterVersion.earlyCalls.count
+            + clusterVersion.earlyCalls.count + node.queue.count
     }
 
     /// The whole map as a snapshot would hold it: equal on two members that applied the same.

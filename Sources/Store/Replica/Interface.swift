@@ -62,6 +62,12 @@ public struct ClientRequest: Sendable {
     public var extras: [UInt8]
     /// How long the client waits for the answer, counted from the event; nil if it didn't say.
     public var timeoutMicroseconds: Microseconds?
+    /// The connection that it came from. Connections share the member's time equally.
+    public var client: ClientID = 0
+    /// Set when the shell hands the request in again after `validate`.
+    public var isValidated: Bool = false
+    /// Whether apply has sent it back, because a validation rule had changed.
+    var isRevalidation: Bool = false
     /// How long it has waited for a cluster version; that counts against its deadline.
     var waitedMicroseconds: Microseconds = 0
 
@@ -105,6 +111,12 @@ public enum ReplicaEvent: Sendable {
     case requests([ClientRequest])
     /// A client no longer waits for the answer.
     case cancelled(RequestID)
+    /// The client holds too many unsent responses: its requests wait.
+    case clientPaused(ClientID)
+    /// The paused client has read its responses, or is gone.
+    case clientResumed(ClientID)
+    /// Whether the memory budget is used up. Large reads and watch catch-up wait while it is.
+    case memoryFull(Bool)
     /// A message on a watch stream, and whose stream it is.
     case watch(WatchStreamID, [UInt8], Principal? = nil)
     /// The stream's client is slow: hold its events back.
@@ -225,6 +237,10 @@ public enum ReplicaEffect: Sendable {
     case doubtChanged(String?)
     /// The disk is too full for a further segment of the log; nil: there is room again.
     case roomChanged(shortage: DiskError?)
+    /// A write to the log has been outstanding for an election timeout; false: no longer.
+    case diskStalled(Bool)
+    /// Validate the values of a permitted write on another thread, then fail it or hand it in again.
+    indirect case validate(ClientRequest)
     /// The rules that a write was checked with have changed, and it wasn't made: hand it in again.
     indirect case checkAgain(ClientRequest)
     /// Changes that were made while authentication is enabled.

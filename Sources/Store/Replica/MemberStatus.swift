@@ -54,6 +54,10 @@ public struct MemberStatus: Sendable {
     public var removedIDs: [MemberID] = []
     /// Whether its disk has no room for more of the log.
     public var isDiskFull = false
+    /// Whether a write to its log has been outstanding for an election timeout.
+    public var isDiskStalled: Bool = false
+    /// Requests that wait for their turn.
+    public var queuedRequests: Int = 0
     /// How much longer it leads because an operator chose it; nil if it does not.
     public var leaderHoldMicroseconds: Microseconds?
 

@@ -29,6 +29,11 @@ struct NodeState: ~Copyable {
     var peerProfiles: [MemberID: PeerProfile] = [:]
     var placements: PeerPlacements = PeerPlacements()
 
+    var budget: TurnBudget
+    var queue: RequestQueue = RequestQueue()
+    /// Counts the work of all responses, so that a caller can charge what it has caused.
+    private(set) var responseWork: Int = 0
+
     var backgroundApply: BackgroundApply = BackgroundApply()
     /// Set by `WatchManager` while the last entry's effect on the watchers takes more steps. The next
     /// entry waits for it.
@@ -40,6 +45,8 @@ struct NodeState: ~Copyable {
     var isFenced: Bool = false
     /// Set by `DiskSpaceMonitor` while the leader's entries do not fit on this member's disk.
     var isBehindOnFullDisk: Bool = false
+    /// Set by `DiskStallMonitor`.
+    var isDiskStalled: Bool = false
     private(set) var isStopping: Bool = false
 
     var effects: [ReplicaEffect] = []
@@ -66,6 +73,7 @@ struct NodeState: ~Copyable {
         self.core = core
         self.random = random
         self.now = now
+        budget = TurnBudget(turnWork: settings.scheduling.turnWork)
         tail = recovered.makeTail(maxAppliedBytes: settings.maxTailBytes)
         log = DurableLog(
             continuing: recovered.takeLog(), identity: recovered.identity, settings: settings.log,
@@ -128,11 +136,13 @@ struct NodeState: ~Copyable {
 
     /// Answers a call.
     mutating func respond(_ request: RequestID, _ message: [UInt8]) {
+        responseWork &+= Work.of(bytes: message.count)
         answers.append(Answer(request: request, message: message, wait: wait))
     }
 
     mutating func respond(_ request: RequestID, inSteps response: LargeResponse) {
         Bound.directRange.reached()
+        responseWork &+= Work.of(keys: settings.directRange.visits)
         effects.append(.readRange(request, response, store.takeView()))
     }
 

@@ -14,6 +14,10 @@ extension Replica {
         while !node.isStopping, !corruption.awaitsResync, !node.awaitsWatchers,
             node.store.appliedIndex < index
         {
+            guard node.budget.allows(.apply) else {
+                isApplyDeferred = true
+                break
+            }
             let next = node.store.appliedIndex + 1
             guard let bytes = node.tail[next],
                 let term = isOneTerm ? node.store.appliedTerm : node.core.term(at: next)
@@ -46,10 +50,9 @@ extension Replica {
             node.stop(.unreadableEntry(index: index, reason: reason))
             return
         }
-        if term > node.store.appliedTerm, node.store.appliedTerm > 0, !drain.awaitsRefusals {
-            writes.failWrites(sentBefore: term, &node)
-        }
+        if term > node.store.appliedTerm { writes.retryWrites(sentBefore: term, &node) }
         let (wasAudited, number) = (node.store.isAuthEnabled, node.store.changeCount)
+        let earlierWork: Int = node.store.visitedKeys &+ node.responseWork
         // Only the member that responds reads anything for the response.
         let bounds = envelope.origin.boot == node.boot ? node.settings.directRange : .nothing
         guard
@@ -62,6 +65,9 @@ extension Replica {
         }
         if wasAudited || node.store.isAuthEnabled { node.audit(envelope, result, since: number) }
         announce(envelope, result)
+        let items: Int = max(1, node.store.changeCount - number)
+        let keys: Int = node.store.visitedKeys &+ node.responseWork &- earlierWork
+        node.budget.spend(Work.of(items: items, keys: keys, bytes: bytes.count), on: .apply)
     }
 
     /// Tells the watchers, the components and the client about the entry that was applied last.
@@ -86,14 +92,22 @@ extension Replica {
         if node.store.isAuthEnabled { node.audit(fork.envelope, fork.result, since: number) }
         announce(fork.envelope, fork.result)
         applyObserver?.end()
-        apply(through: node.core.commitIndex)
+        continueAfterLargeEntry()
     }
 
     /// Takes the watchers a step further, and goes on with the entries that waited for them.
     mutating func stepWatches() {
         let wasWaiting: Bool = node.awaitsWatchers
         watches.step(&node)
-        if wasWaiting, !node.awaitsWatchers { apply(through: node.core.commitIndex) }
+        if wasWaiting, !node.awaitsWatchers { continueAfterLargeEntry() }
+    }
+
+    /// The next entry may be large too. What had to wait for this one gets a step first, so that a
+    /// standing backlog cannot starve it.
+    private mutating func continueAfterLargeEntry() {
+        writes.compactor.trimHistory(&node)
+        watches.deliver(&node)
+        apply(through: node.core.commitIndex)
     }
 
     /// What follows from an entry besides the answer.
@@ -123,6 +137,7 @@ extension Replica {
             if !alarms.isEmpty { alarmsChanged() }
         case .resync(let member): corruption.resync(member, node)
         case .nothing:
+            leases.expirer.termBegan(now: node.now)
             if node.core.isLeader, term == node.core.term { leases.expirer.start(node) }
         case .auth: watches.reviewPermissions(&node)
         case .put, .deleteRange, .largeDeletion, .txn, .will, .forgotten, .purged, .failure: break
@@ -141,6 +156,9 @@ extension Replica {
         let detail = corruption.detail(node)
         writes.failAll(corruption: detail, &node)
         reads.failAll(corruption: detail, &node)
+        while let request = node.queue.removeExpired(now: .max) {
+            node.fail(request, .corrupt, detail: detail)
+        }
         watches.failAll(.corrupt, &node)
     }
 
@@ -185,7 +203,6 @@ extension Replica {
         }
         snapshots.reset(to: base)
         adopt(mark)
-        writes.failWrites(sentBefore: mark.position.term, &node)
         serveReads()
         leases.serveApplied(&node)
     }
@@ -195,6 +212,7 @@ extension Replica {
         snapshots.installIncoming(mark, &node)
         if node.backgroundApply.isRunning { applyObserver?.end() }
         node.backgroundApply.end()
+        writes.snapshotInstalled(&node)
         watches.storeReplaced(&node)
         corruption.storeReplaced()
         reviewCorruption()

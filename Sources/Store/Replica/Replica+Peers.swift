@@ -22,10 +22,9 @@ extension Replica {
             if case .append(let append) = raft.body {
                 replicator.received = (append.previous.index + 1, entryBytes)
             }
-            drain.heard(from: peer, now: node.now)
             node.core.step(.receive(raft), now: node.now)
         case .forward(let term, let envelopes):
-            guard !envelopes.isEmpty else { return drain.drained(term, by: peer) }
+            guard !envelopes.isEmpty else { return succession.drained(term, by: peer) }
             writes.proposeForwarded(envelopes, term: term, from: peer, &node)
         case .forwardRefused(let refusal):
             writes.forwardsRefused(refusal, &node)
@@ -38,6 +37,8 @@ extension Replica {
         case .placement(let placement, let canLead):
             preference.receive(placement, canLead: canLead, from: peer, &node)
         case .leaderHold(let term): preference.hold(term: term, node)
+        case .steppedDown(let term):
+            node.core.step(.leaderProcessGone(leader: peer, term: term), now: node.now)
         case .memberRefused(let sequence, let code, let message):
             membership.forwardRefused(
                 sequence,

@@ -34,7 +34,7 @@ extension Replica {
             clusterID: node.identity.clusterID, id: node.id, leader: node.core.leader,
             term: node.core.term,
             isLeader: node.core.isLeader, isTransferring: node.core.isTransferring,
-            isDrainingForwards: drain.owesRefusals(node),
+            isDrainingForwards: succession.owesRefusals(node),
             isLearner: !node.core.configuration.isVoter(node.id), lastIndex: node.core.lastIndex,
             commitIndex: node.core.commitIndex, appliedIndex: node.store.appliedIndex,
             pendingWrites: writes.pending.count, revision: node.store.revision,
@@ -45,6 +45,7 @@ extension Replica {
             rulesVersion: node.store.rules.version, alarms: node.store.alarms,
             members: node.store.members,
             removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isShortOfRoom,
+            isDiskStalled: node.isDiskStalled, queuedRequests: node.queue.count,
             leaderHoldMicroseconds: preference.holdEnd(node).map { $0 - node.now })
     }
 
@@ -55,6 +56,9 @@ extension Replica {
     public func placement(of peer: MemberID) -> MemberPlacement? {
         node.placements.announcements[peer]?.placement
     }
+
+    /// The watches on a stream.
+    public func watcherCount(on stream: WatchStreamID) -> Int { watches.watcherCount(on: stream) }
 
     /// The present state of the map, for reading on with a large range.
     public mutating func view() -> StoreView { node.store.takeView() }

@@ -12,10 +12,10 @@ extension Replica {
             writes.sendForwards(&node)
             tellCommitInterest()
             hasDecided = carryOutDecisions()
+            if !hasDecided { hasDecided = runDeferredWork() }
             if membership.reviewHeldChange(&node, &writes) { hasDecided = true }
             drainLog()
         } while hasDecided || !logOutputs.isEmpty || !node.forwards.isEmpty
-        drain.review(&node, &writes)
         watches.deliver(&node)
         snapshots.sendWantedStates(&node, corruption)
         snapshots.takeSnapshotIfDue(&node, corruption)
@@ -33,7 +33,9 @@ extension Replica {
 
     private mutating func carryOut(_ effect: Effect) {
         switch effect {
-        case .persist(let persist): replicator.write(persist, &node, &snapshots)
+        case .persist(let persist):
+            diskStall.writeBegan(persist.token, now: node.now)
+            replicator.write(persist, &node, &snapshots)
         case .send(let message): replicator.send(message, &node)
         case .commit(let index): apply(through: index)
         case .readReady(let context, let index):
@@ -62,7 +64,9 @@ extension Replica {
         for output in logOutputs {
             switch output {
             case .perform(let operation): node.effects.append(.disk(operation))
-            case .durable(let token): replicator.becameDurable(token, &node)
+            case .durable(let token):
+                diskStall.becameDurable(token)
+                replicator.becameDurable(token, &node)
             case .entries(let request, let entries): logRead(request, entries: entries)
             case .entriesGone(let request): logRead(request, entries: [])
             case .roomChanged:
@@ -80,8 +84,8 @@ extension Replica {
     }
 
     private mutating func leaderChanged(to leader: MemberID?, term: Term) {
-        drain.leaderChanged(to: leader, term: term, node)
-        preference.leaderChanged(to: leader, &node)
+        succession.leaderChanged(to: leader, term: term, &node)
+        preference.leaderChanged(to: leader, term: term, &node)
         leases.expirer.stepDown()
         reads.pending.resume()
         node.effects.append(.leaderChanged(leader: leader, term: term))
@@ -95,8 +99,9 @@ extension Replica {
     }
 
     private mutating func becameLeader(term: Term) {
-        drain.leaderChanged(to: node.id, term: term, node)
-        preference.leaderChanged(to: node.id, &node)
+        succession.leaderChanged(to: node.id, term: term, &node)
+        writes.backlog = ApplyBacklog()
+        preference.leaderChanged(to: node.id, term: term, &node)
         leases.expirer.clock.stop()
         clusterVersion.becameLeader(&node)
         diskSpace.becameLeader(node)

@@ -45,7 +45,8 @@ extension Replica {
 
     /// Whether one more call may wait here; fails it if not.
     private mutating func hasRoom(for request: ClientRequest) -> Bool {
-        guard waitingCalls < node.settings.maxParkedRequests else {
+        guard waitingCalls < node.settings.maxParkedRequests || request.kind == .leaseKeepAlive
+        else {
             Bound.parkedCalls.reached()
             let detail = """
                 \(node.settings.maxParkedRequests) calls wait on this member already; \
@@ -71,9 +72,7 @@ extension Replica {
             case .leaseKeepAlive: try leases.accept(request, purpose: .renew, &node, &reads)
             case .leaseTimeToLive: try leases.accept(request, purpose: .query, &node, &reads)
             case .leaseLeases:
-                reads.pending.add(
-                    request.id, .leases, by: request.principal, deadline: node.deadline(of: request)
-                )
+                reads.pending.add(request, .leases, node)
             case .memberList: try reads.acceptMemberList(request, &node)
             case .hashKV: try reads.acceptHash(request, &node)
             case .barrier:
@@ -130,9 +129,7 @@ extension Replica {
         _ request: ClientRequest, _ call: AuthCall
     ) throws(RequestFailure) {
         guard call == .change else {
-            return reads.pending.add(
-                request.id, .auth(call, body: request.body), by: request.principal,
-                deadline: node.deadline(of: request))
+            return reads.pending.add(request, .auth(call, body: request.body), node)
         }
         guard AuthEntry.decode(request.body[...]) != nil else {
             preconditionFailure("the shell makes these")
@@ -152,9 +149,7 @@ extension Replica {
         _ request: ClientRequest, _ call: MemoryCall
     ) throws(RequestFailure) {
         guard let kind = call.entry else {
-            return reads.pending.add(
-                request.id, .memory(call, body: request.body), by: request.principal,
-                deadline: node.deadline(of: request))
+            return reads.pending.add(request, .memory(call, body: request.body), node)
         }
         guard node.store.hasMemory else {
             return clusterVersion.hold(
@@ -201,35 +196,55 @@ extension Replica {
         defer { node.wait = .none }
         while let read = reads.pending.popReady(applied: node.store.appliedIndex) {
             node.wait = .round(endedAt: reads.pending.readySince)
-            if case .lease(let lease) = read.kind {
-                leases.roundConfirmed(lease, &node, &reads)
+            let deadline: CallDeadline = reads.pending.readyDeadline
+            guard let lane = read.kind.lane else {
+                serve(read)
                 continue
             }
-            if case .watch(let stream) = read.kind {
-                watches.roundEnded(on: stream, by: read.principal, isConfirmed: true, node, &reads)
-                continue
+            if node.mayRead(in: lane, for: read.client) {
+                serve(read, in: lane, deadline: deadline)
+            } else {
+                node.enqueue(read, in: lane, deadline: deadline)
             }
-            guard let request = read.request else {
-                preconditionFailure("members forward lease calls alone")
+        }
+    }
+
+    /// Serves a read whose turn has come, and charges its work.
+    mutating func serve(_ read: PendingRead, in lane: RequestQueue.Lane, deadline: CallDeadline) {
+        let earlierWork: Int = node.responseWork
+        if node.queue.isMemoryFull, node.mayBeLarge(read) {
+            node.enqueue(read, in: .awaitingMemory, deadline: deadline)
+        } else {
+            serve(read)
+        }
+        node.chargeRead(in: lane, since: earlierWork)
+    }
+
+    private mutating func serve(_ read: PendingRead) {
+        if case .lease(let lease) = read.kind { return leases.roundConfirmed(lease, &node, &reads) }
+        if case .watch(let stream) = read.kind {
+            return watches.roundEnded(
+                on: stream, by: read.principal, isConfirmed: true, node, &reads)
+        }
+        guard let request = read.request else {
+            preconditionFailure("members forward lease calls alone")
+        }
+        switch read.kind {
+        case .range(let range): node.serve(range.value, for: request, by: read.principal)
+        case .txn(let txn): node.serve(txn.value, for: request, by: read.principal)
+        case .leases: leases.respondLeases(request, by: read.principal, &node)
+        case .auth(let call, let body): node.serve(call, body, for: request, by: read.principal)
+        case .memory(let call, let body): node.serve(call, body, for: request, by: read.principal)
+        case .call(let call): acceptAfterRound(call.value)
+        case .members:
+            if let refusal = node.refusal(of: read.principal, needsRoot: false) {
+                node.fail(request, refusal, detail: "")
+            } else {
+                node.respondMembers(request)
             }
-            switch read.kind {
-            case .range(let range): node.serve(range.value, for: request, by: read.principal)
-            case .txn(let txn): node.serve(txn.value, for: request, by: read.principal)
-            case .leases: leases.respondLeases(request, by: read.principal, &node)
-            case .auth(let call, let body): node.serve(call, body, for: request, by: read.principal)
-            case .memory(let call, let body):
-                node.serve(call, body, for: request, by: read.principal)
-            case .call(let call): acceptAfterRound(call.value)
-            case .members:
-                if let refusal = node.refusal(of: read.principal, needsRoot: false) {
-                    node.fail(request, refusal, detail: "")
-                } else {
-                    node.respondMembers(request)
-                }
-            case .alarms(let kind): node.respondAlarms(request, kind: kind)
-            case .barrier: node.respond(request, [])
-            case .lease, .watch: break
-            }
+        case .alarms(let kind): node.respondAlarms(request, kind: kind)
+        case .barrier: node.respond(request, [])
+        case .lease, .watch: break
         }
     }
 

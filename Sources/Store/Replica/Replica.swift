@@ -13,16 +13,20 @@ import RaftCore
 //    quorum has it on disk.
 //  - A read is linearizable unless it asked to be serializable: one read round covers all reads
 //    that arrived together, and is served when the member has applied that far.
-//  - A write goes to one leader at most once. What became of a write whose leader was lost is
-//    told as unknown, unless it provably never left this member.
+//  - A write is applied at most once. It is offered again only with proof that the earlier offer
+//    can never commit; without proof, its outcome is reported as unknown.
+//  - The work of one turn is bounded, and shared among clients (`Scheduling/`).
 //  - Time and randomness enter with events only; two replicas fed the same events stay equal.
 //
 //  What it doesn't do
 //  - It opens no connection: who may talk as which member is checked by the shell's hello.
-//  - It doesn't measure how full a client's socket is; the shell says `watchPaused`.
+//  - It doesn't measure how full a client's socket is; the shell says `watchPaused`, `clientPaused`
+//    and `memoryFull`.
 
 /// Names a client's call until it is answered; the shell chooses it and never reuses it.
 public typealias RequestID = UInt64
+/// Names a client's connection; 0 stands for the server's own requests.
+public typealias ClientID = UInt64
 /// Names a client's watch stream; the shell chooses it and never reuses it.
 public typealias WatchStreamID = UInt64
 
@@ -32,7 +36,7 @@ public struct Replica: ~Copyable {
     var node: NodeState
 
     var writes: WritePath
-    var drain: ForwardDrain = ForwardDrain()
+    var succession: Succession = Succession()
     var reads: ReadPath
     var leases: LeaseManager
     var watches: WatchManager
@@ -43,6 +47,7 @@ public struct Replica: ~Copyable {
     var clusterVersion: ClusterVersionManager = ClusterVersionManager()
     var corruption: CorruptionGuard = CorruptionGuard()
     var diskSpace: DiskSpaceMonitor = DiskSpaceMonitor()
+    var diskStall: DiskStallMonitor = DiskStallMonitor()
     var reports: MemberReporter
     var introductions: Introductions
     var replicator: Replicator
@@ -56,6 +61,8 @@ public struct Replica: ~Copyable {
     var raftEffects: [Effect] = []
     var logOutputs: [LogOutput] = []
     var toldCommitInterest: Bool = false
+    /// Whether committed entries wait for the next turn's budget.
+    var isApplyDeferred: Bool = false
 
     /// Told of each entry before and after it is applied, so that a shell can find out after a
     /// crash which one it was.
@@ -112,6 +119,7 @@ public struct Replica: ~Copyable {
         while !node.isStopping, !corruption.awaitsResync,
             node.store.appliedIndex < node.core.commitIndex
         {
+            node.budget.beginTurn()
             apply(through: node.store.appliedIndex + 1, keyLimit: .max)
             node.trimTail()  // What an entry took is memory for the next one's versions.
         }
@@ -126,6 +134,7 @@ public struct Replica: ~Copyable {
         _ event: consuming ReplicaEvent, now: Microseconds, into sink: inout [ReplicaEffect]
     ) {
         precondition(now >= node.now, "the monotonic clock went backwards")
+        if now > node.now { node.budget.beginTurn() }
         node.now = now
         switch consume event {
         case .start:
@@ -137,7 +146,11 @@ public struct Replica: ~Copyable {
             for request in requests { accept(request) }
         case .cancelled(let request):
             reads.pending.cancel(request)
+            node.queue.cancel(request)
             clusterVersion.earlyCalls.cancel(request)
+        case .clientPaused(let client): node.queue.pause(client)
+        case .clientResumed(let client): node.queue.resume(client)
+        case .memoryFull(let isFull): node.queue.isMemoryFull = isFull
         case .watch(let stream, let bytes, let principal):
             watches.accept(bytes, stream: stream, by: principal, &node, &reads, corruption)
         case .watchPaused(let stream):
@@ -195,8 +208,8 @@ public struct Replica: ~Copyable {
         deadline = min(deadline, min(announcer.nextDeadline, clusterVersion.nextDeadline(node)))
         deadline = min(deadline, min(corruption.nextDeadline, diskSpace.nextDeadline))
         deadline = min(deadline, min(reports.nextDeadline(node), retention.nextDeadline(node)))
-        deadline = min(deadline, preference.nextDeadline)
-        return min(deadline, min(replicator.nextDeadline(node), drain.nextDeadline(node)))
+        deadline = min(deadline, min(preference.nextDeadline, deferredWorkDeadline))
+        return min(deadline, min(replicator.nextDeadline(node), diskStall.nextDeadline(node)))
     }
 
     /// Pause between the steps of work that has no deadline of its own.
@@ -208,7 +221,10 @@ public struct Replica: ~Copyable {
             writes.sendUnsentWrites(&node)
             reads.pending.resume()
         }
-        if node.now >= preference.nextDeadline { preference.review(&node) }
+        if diskStall.review(&node) || node.now >= preference.nextDeadline {
+            preference.review(&node)
+        }
+        diskStall.handOverIfStalled(&node)
         stepWatches()
         membership.promoteStaged(&node)
         clusterVersion.review(&node)
@@ -221,6 +237,7 @@ public struct Replica: ~Copyable {
         serveEarlyCalls()
         writes.failExpired(&node)
         failExpiredReads()
+        failExpiredRequests()
         leases.failExpired(&node)
         leases.expirer.expireIfDue(&node)
         if node.now >= announcer.nextDeadline { announcer.announceIfNeeded(&node) }

@@ -21,15 +21,15 @@ public struct ReplicaSettings: Sendable {
     public var maxRequestBytes: Int = .max
     /// Operations in each list of a transaction.
     public var maxTxnOperations = 128
-    /// Entry bytes handed to the disk and not yet synced beyond which writes are refused.
+    /// Entry bytes handed to the disk and not yet synced beyond which writes wait.
     public var maxUnsyncedBytes = 64 << 20
     /// Bytes of writes in one frame to the leader, about.
     public var forwardFrameBytes = 1 << 20
-    /// Bytes of writes that are kept while they wait for a leader, or may be refused by one.
-    public var maxUnsentBytes = 64 << 20
+    /// How time is shared among clients.
+    public var scheduling: SchedulingSettings = SchedulingSettings()
     /// How long a call may wait before it is answered with an error.
     public var requestTimeoutMicroseconds: Microseconds = 5_000_000
-    /// Calls that may wait here at the same time; more are refused.
+    /// Calls that may wait here at the same time; more are refused, except lease renewals.
     public var maxParkedRequests = 100_000
     /// Log bytes since the last snapshot that lead to the next one, if that is larger than the last
     /// snapshot itself.
@@ -56,6 +56,8 @@ public struct ReplicaSettings: Sendable {
     public var placement: MemberPlacement = MemberPlacement()
     /// How long a leader that an operator chose stays, although another has a higher priority.
     public var leaderHoldMicroseconds: Microseconds = 600_000_000
+    /// The longest pause between transfers to a preferred member that keeps failing.
+    public var maxLeaderBackoffMicroseconds: Microseconds = 600_000_000
     /// How much history is kept.
     public var history = HistorySettings()
     /// How old kept changes may become, in milliseconds; 0 for any age.
@@ -68,8 +70,6 @@ public struct ReplicaSettings: Sendable {
     /// The id for a member that is added with these peer URLs. Only simulations choose it; without
     /// this it is random.
     package var memberID: (@Sendable ([String]) -> MemberID)?
-    /// Bytes of history that watchers which are behind get in one go.
-    public var watchCatchUpBytes = 1 << 20
 
     /// The defaults.
     public init() {}
@@ -87,7 +87,7 @@ public struct ReplicaSettings: Sendable {
             abilities.subtract([.purgesAndValidatesDocuments, .knowsPlacement])
         }
         if supportedVersion < ClusterRules.versionWithTokenRevocation {
-            abilities.remove(.revokesTokens)
+            abilities.subtract([.revokesTokens, .hearsStepDown])
         }
         return PeerProfile(abilities: abilities, quotaBytes: store.quotaBytes)
     }

@@ -97,7 +97,14 @@ private final class SilentService: GRPCService {
     func session(
         _ connection: GRPCServerConnection, _ outbox: ClientOutbox, _ ranges: RangeCalls
     ) -> ClientSession {
-        let session = known ?? ClientSession(connection, by: nil, outbox: outbox, ranges: ranges)
+        let loop = EmbeddedEventLoop()
+        let session =
+            known
+            ?? ClientSession(
+                connection, by: nil,
+                budget: MemoryBudget(limitBytes: 1 << 30, loop: loop, logger: Logger(label: "test"))
+                { _ in },
+                usageTable: UsageTable(loop: loop), outbox: outbox, ranges: ranges)
         known = session
         return session
     }

@@ -87,7 +87,11 @@ struct DeadlineTests {
         let put = cluster.put("a", "1", on: leader)
         cluster.run(microseconds: 50_000)
         #expect(cluster.succeeded(put))
-        // 1. The leader is heard but hears nobody: it steps down, and the followers don't know.
+        // 1. The leader is heard but hears nobody: it steps down, and its notice is lost.
+        cluster.tap = { [unowned cluster] from, to, frame in
+            guard case .steppedDown? = try? PeerCodec.decode(frame, from: 1, to: 2) else { return }
+            cluster.cut.insert([from, to])
+        }
         for follower in followers { cluster.cut.insert([follower, leader]) }
         while cluster.nodes[leader].status!.isLeader { cluster.run(microseconds: 10_000) }
         let term = cluster.nodes[leader].status!.term

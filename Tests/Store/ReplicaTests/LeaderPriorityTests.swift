@@ -12,6 +12,7 @@ struct LeaderPriorityTests {
         var settings = TestCluster.fastSettings
         settings.snapshotEntries = .max
         settings.leaderHoldMicroseconds = 20 * Self.timeout
+        settings.maxLeaderBackoffMicroseconds = 60 * Self.timeout
         let cluster = try TestCluster(size: priorities.count, seed: seed, settings: settings) {
             $0.placement.leaderPriority = priorities[Int($0.identity.memberID) - 1]
         }
@@ -26,7 +27,9 @@ struct LeaderPriorityTests {
     @Test("leadership returns within ten election timeouts, fails no write, and then stays")
     func returns() throws {
         let cluster = try cluster([0, 50, 100])
-        for round in 0..<8 {
+        for round in 0..<4 {
+            // Long enough for its last failure to be forgotten.
+            cluster.run(microseconds: 60 * Self.timeout)
             #expect(cluster.leaderPosition == 2)
             cluster.crash(2)
             cluster.run(microseconds: Self.timeout)

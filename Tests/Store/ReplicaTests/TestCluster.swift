@@ -60,7 +60,7 @@ final class TestCluster {
     var cut: Set<[Int]> = []
     private var queue: [(time: Microseconds, order: Int, happening: Happening)] = []
     private var order = 0
-    private var diskFreeAt: [Microseconds]
+    var diskFreeAt: [Microseconds]
     private(set) var responses: [RequestID: Result<[UInt8], RequestFailure>] = [:]
     /// Those that leaders made by themselves.
     private(set) var compactions: [Compaction] = []
@@ -69,6 +69,8 @@ final class TestCluster {
     private var nextRequest: RequestID = 1
     /// Who calls.
     var principal: Principal?
+    /// The connection that further calls come from.
+    var client: ClientID = 0
     var effectCount = 0
     /// Frames sent so far, by the positions of sender and receiver, lost ones too.
     private(set) var frameCounts: [[Int]: Int] = [:]
@@ -239,7 +241,13 @@ final class TestCluster {
                 .stream(from: position, to: Int(to) - 1, boot: node.boot, file: file, term: term),
                 at: now + streamMicroseconds)
         case .leaderChanged(let leader, _): node.leader = leader
-        case .membersChanged, .doubtChanged, .audit, .checkAgain: break
+        case .membersChanged, .doubtChanged, .audit, .diskStalled: break
+        case .checkAgain(let request):
+            schedule(.event(node: position, boot: node.boot, .requests([request])), at: now)
+        case .validate(let request):
+            // Every value passes.
+            let valid = request.validated(byRules: node.running!.replica.storedRules().revision)
+            schedule(.event(node: position, boot: node.boot, .requests([valid])), at: now)
         case .compacting(let compaction): compactions.append(compaction)
         case .transferringToPreferred: node.preferredTransfers.append(now)
         case .peerTooOld(let peer): node.tooOld.append(peer)
@@ -361,9 +369,10 @@ final class TestCluster {
         _ kind: ClientRequest.Kind, _ body: [UInt8], timeout: Microseconds? = nil, on position: Int
     ) -> RequestID {
         nextRequest += 1
-        let request = ClientRequest(
+        var request = ClientRequest(
             id: nextRequest, kind: kind, body: body, principal: principal,
             timeoutMicroseconds: timeout)
+        request.client = client
         deliver(.requests([request]), to: position)
         return nextRequest
     }

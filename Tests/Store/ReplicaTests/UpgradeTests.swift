@@ -53,7 +53,7 @@ struct UpgradeTests {
         let cluster = try cluster(seed: 3) {
             if $0.identity.memberID == 2 { $0.rulesVersion = 5 }
             $0.valueChecks = ValueChecks(
-                fault: { _, _ in nil }, revision: { 1 },
+                applies: { _ in false }, revision: { 1 },
                 isExtendedRule: { $0.elementsEqual("env".utf8) })
         }
         func failure(storing rule: String) throws -> RequestFailure? {

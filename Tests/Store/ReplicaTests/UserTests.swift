@@ -68,6 +68,32 @@ struct UserTests {
         }
     }
 
+    @Test("a write under a rule that lacks only an indirect permission is denied, not repeated")
+    func indirectDenialUnderRule() throws {
+        let cluster = try TestCluster(size: 1, seed: 1) {
+            $0.valueChecks = ValueChecks(applies: { _ in true }, revision: { 0 })
+        }
+        cluster.run(microseconds: 3_000_000)
+        let lease = try cluster.grant(seconds: 60, on: 0)
+        var put = PutRequest()
+        put.key = Array("x".utf8)[...]
+        var (transaction, will): ([UInt8], [UInt8]) = ([], [])
+        TxnRequest(put).encode(into: &transaction)
+        WireWriter.appendInt64(1, lease, to: &will)
+        WireWriter.appendPresentBytes(2, transaction[...], to: &will)
+        let setup = [
+            cluster.call(.memory(.will), will, on: 0),
+            cluster.put("martlet/rules/a", "json", on: 0),
+        ]
+        cluster.run(microseconds: 100_000)
+        try #require(setup.allSatisfy(cluster.succeeded))
+        try cluster.enableUsers()
+        cluster.principal = TestCluster.alice
+        let denied = cluster.put("a1", "1", lease: lease, on: 0)
+        cluster.run(microseconds: 100_000)
+        #expect(cluster.error(denied) == .permissionDenied)
+    }
+
     @Test("staged values are protected before every member is upgraded", arguments: [UInt32(4), 5])
     func stagedValues(version: UInt32) throws {
         let cluster = try TestCluster(size: 3, seed: 3) { $0.rulesVersion = version }

@@ -80,7 +80,7 @@ struct WaitingTests {
         clock.start(now: 0, checkpointEvery: 1 << 50)
         clock.set(1, grantedSeconds: 60, deadline: 60_000_000, hasCheckpoint: false)
         for time in 1...10_000 as ClosedRange<UInt64> {
-            let renewal = clock.renew(1, from: time)
+            let renewal = clock.renew(1, from: time, now: time)
             #expect(renewal == .renewed(seconds: 60))
         }
         for lease in 2...10_000 as ClosedRange<Int64> {
@@ -93,7 +93,7 @@ struct WaitingTests {
         #expect(early == [])
         let due = clock.takeDue(now: 60_010_000, limit: 10)
         #expect(due == [1])
-        let late = clock.renew(1, from: 60_010_000)
+        let late = clock.renew(1, from: 60_010_000, now: 60_010_000)
         #expect(late == .isExpiring)
     }
 

@@ -142,6 +142,7 @@ package enum MessageName: Int, CaseIterable, Sendable {
     case unlockResponse
     case peerStatus
     case unfencedMember
+    case clientUsage
 }
 
 extension MessageShape {
@@ -569,6 +570,7 @@ extension MessageShape {
             FieldShape(1, "ver", .string),
         ]),
         MessageShape("etcdserverpb.StatusRequest", [
+            FieldShape(1000, "clients", .bool),
         ]),
         MessageShape("etcdserverpb.StatusResponse", [
             FieldShape(1, "header", .message(.responseHeader)),
@@ -596,8 +598,11 @@ extension MessageShape {
             FieldShape(1009, "dataBytes", .uint64),
             FieldShape(1010, "freeDiskBytes", .uint64),
             FieldShape(1011, "keptBytes", .uint64),
+            FieldShape(1012, "diskStalled", .bool),
             FieldShape(1021, "memoryLimitBytes", .uint64),
             FieldShape(1022, "memoryBudgetBytes", .uint64),
+            FieldShape(1023, "clientMemoryLimitBytes", .uint64),
+            FieldShape(1024, "clientMemoryBytes", .uint64),
             FieldShape(1040, "certificateNotAfter", .uint64),
             FieldShape(1041, "expiringCertificate", .string),
             FieldShape(1050, "zone", .string),
@@ -605,6 +610,7 @@ extension MessageShape {
             FieldShape(1052, "leaderHoldSeconds", .uint64),
             FieldShape(1053, "peers", .message(.peerStatus), .list),
             FieldShape(1054, "unfencedMembers", .message(.unfencedMember), .list),
+            FieldShape(1060, "clients", .message(.clientUsage), .list),
         ]),
         MessageShape("etcdserverpb.DowngradeInfo", [
             FieldShape(1, "enabled", .bool),
@@ -789,6 +795,17 @@ extension MessageShape {
             FieldShape(1, "name", .string),
             FieldShape(2, "peerURL", .string),
             FieldShape(3, "reason", .string),
+        ]),
+        MessageShape("etcdserverpb.ClientUsage", [
+            FieldShape(1, "address", .string),
+            FieldShape(2, "user", .string),
+            FieldShape(3, "connections", .uint64),
+            FieldShape(4, "requests", .uint64),
+            FieldShape(5, "receivedBytes", .uint64),
+            FieldShape(6, "sentBytes", .uint64),
+            FieldShape(7, "watches", .uint64),
+            FieldShape(8, "leases", .uint64),
+            FieldShape(9, "memoryBytes", .uint64),
         ]),
     ] }
 }

@@ -83,7 +83,8 @@ struct ReplicaDriver: ~Copyable {
             case .runStoreJob(let job): if let event = job.run() { handle(event) }
             case .sendSnapshot(let to, _, _): handle(.snapshotSent(to: to, succeeded: false))
             case .leaderChanged, .membersChanged, .roomChanged, .peerTooOld, .compacting,
-                .doubtChanged, .audit, .checkAgain, .transferringToPreferred:
+                .doubtChanged, .audit, .checkAgain, .validate, .diskStalled,
+                .transferringToPreferred:
                 break
             case .stop(let reason): failure = failure ?? reason
             }

@@ -137,6 +137,7 @@ public struct PeerTarget: FuzzTarget {
             case .memberCall: trace.note("sends memberCall")
             case .stateWanted: trace.note("sends stateWanted")
             case .placement: trace.note("sends placement")
+            case .steppedDown: trace.note("sends steppedDown")
             case .leaderHold: trace.note("sends leaderHold")
             case .memberRefused: trace.note("sends memberRefused")
             }

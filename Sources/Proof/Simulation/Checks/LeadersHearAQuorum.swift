@@ -1,6 +1,6 @@
 import RaftCore
 
-/// A leader that a majority of the voters hasn't answered for two election timeouts steps down
+/// A leader that a majority of the voters hasn't answered for an election timeout steps down
 /// (thesis 6.2), whoever else answers it.
 struct LeadersHearAQuorum {
     private struct Reign {
@@ -15,7 +15,7 @@ struct LeadersHearAQuorum {
     private var reigns: [MemberID: Reign] = [:]
     private let patience: Microseconds
 
-    /// - Parameter patience: two election timeouts on the slowest clock.
+    /// - Parameter patience: an election timeout on the slowest clock.
     init(patience: Microseconds) { self.patience = patience }
 
     /// An answer that was sent in a term reached a member.

@@ -33,6 +33,11 @@ struct Clients {
     private var nextID: UInt64
     /// Operators' requests, which no oracle judges.
     private(set) var operatorRequests: Set<RequestID> = []
+    enum Purge: Equatable {
+        case sent
+        case committed(denial: EtcdError?)
+    }
+    var purges: [RequestID: Purge] = [:]
     /// Unanswered requests to change the membership, with their deadlines.
     var membershipRequests: [RequestID: Microseconds] = [:]
     private var loginRandom: RandomStream

@@ -17,11 +17,24 @@ final class SimulatedValidator: Sendable {
     func load(_ rules: StoredRules) { stored.withLock { $0 = rules } }
 
     var checks: ValueChecks {
-        ValueChecks { value, key in
-            let rule = self.stored.withLock { $0?.rules.last { key.starts(with: $0.prefix) } }
-            return rule.flatMap { Self.rejects(value, rule: $0.text) ? Self.rejection : nil }
+        ValueChecks {
+            self.rule(for: $0) != nil
         } revision: {
-            self.stored.withLock { $0?.revision ?? 0 }
+            self.revision
         }
+    }
+
+    private var revision: Int64 { stored.withLock { $0?.revision ?? 0 } }
+
+    private func rule(for key: ArraySlice<UInt8>) -> [UInt8]? {
+        stored.withLock { $0?.rules.last { key.starts(with: $0.prefix) }?.text }
+    }
+
+    /// The request to hand in again; nil if one of its values breaks its rule.
+    func validate(_ request: ClientRequest) -> ClientRequest? {
+        let isRejected: Bool = request.newValues.contains { put in
+            rule(for: put.key).map { Self.rejects(put.value, rule: $0) } ?? false
+        }
+        return isRejected ? nil : request.validated(byRules: revision)
     }
 }

@@ -20,6 +20,9 @@ enum FaultKind: CaseIterable {
     case fork
     case filling
     case upgrade
+    case hungDisk
+    case memoryPressure
+    case purge
 }
 
 /// When faults strike.
@@ -51,6 +54,9 @@ struct Faults {
         case .fork: mean = scenario.network.forksEveryMicroseconds
         case .filling: mean = scenario.disk.fillsEveryMicroseconds
         case .upgrade: mean = scenario.machine.upgradeEveryMicroseconds
+        case .purge: mean = scenario.work.purgeEveryMicroseconds
+        case .hungDisk: mean = scenario.disk.hangsEveryMicroseconds
+        case .memoryPressure: mean = scenario.work.pressureEveryMicroseconds
         }
         return mean == 0 ? nil : random.draw(1...2 * mean)
     }
@@ -86,6 +92,9 @@ extension World {
         case .oldCopy: copyOrBringBack()
         case .filling: fillDisks()
         case .upgrade: changeProgram()
+        case .hungDisk: hangDisk()
+        case .purge: purgeHistory()
+        case .memoryPressure: applyPressure()
         case .clockJump:
             if let member = faults.random.pick(runningMembers) {
                 let ahead = faults.random.draw(UInt64(1_000)...5_000_000)
@@ -265,6 +274,10 @@ extension World {
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         let start = faults.random.draw(0...2 * scenario.network.maxDelayMicroseconds)
         let duration = faults.random.draw(timeout...4 * timeout)
+        // An alarm is raised while the logs differ.
+        if scenario.machine.membershipEveryMicroseconds > 0, faults.random.chance(100) {
+            spoilState()
+        }
         everybodyCalls(leader, share: 2)
         if faults.random.chance(500) {
             // Its disk stands still as well, until after it has heard of its successor.

@@ -12,6 +12,10 @@ final class Member {
         var ranges: RangeReaders
         var rangeBytes: [RequestID: [UInt8]] = [:]
 
+        var isMemoryFull: Bool = false
+        var pausedClients: Set<ClientID> = []
+        var lastSnapshotReceived: Microseconds = 0
+
         init(_ replica: consuming Replica, maxSortedKeys: Int) {
             self.replica = replica
             ranges = RangeReaders(maxSortedKeys: maxSortedKeys)

@@ -18,7 +18,7 @@ extension Scenario {
         // Those below refuse what they are about: nothing else would happen if all were small.
         if random.chance(80) { settings.maxParkedRequests = random.draw(1...6) }
         if random.chance(80) { settings.maxUnsyncedBytes = random.draw(1...8_000) }
-        if random.chance(80) { settings.maxUnsentBytes = random.draw(1...2_000) }
+        if random.chance(80) { settings.scheduling.maxUnappliedBytes = random.draw(1...2_000) }
         if random.chance(100) { maxSortedKeys = random.draw(1...12) }
         if random.chance(500) { settings.portions.inlineKeys = random.draw(0...6) }
         settings.portions.watches.visits = random.draw(1...12)
@@ -26,6 +26,30 @@ extension Scenario {
         settings.portions.watches.fanOutEvents = random.draw(1...60)
         settings.portions.watches.sentMessages = random.draw(1...20)
         settings.portions.watches.sentBytes = random.draw(1...8_000)
+    }
+
+    /// From a stream of its own: small budgets, memory pressure, hung disks, purges and forks.
+    mutating func drawOverload(_ seed: UInt64) {
+        var random: RandomStream = RandomStream(seed: seed ^ 0x0E4_10AD)
+        settings.scheduling.turnPauseMicroseconds = random.draw(UInt64(1)...1_000)
+        settings.scheduling.smallRequestWork = random.draw(8...40)
+        if random.chance(400) { settings.scheduling.writeWindowWork = random.draw(1...60) }
+        // Beyond it a stream fails, which the small requests of simulated clients never reach.
+        settings.scheduling.maxHeldWatchBytes = random.draw(100_000...200_000)
+        if random.chance(150) {
+            work.pressureEveryMicroseconds = random.draw(UInt64(500_000)...8_000_000)
+        }
+        if random.chance(150) {
+            disk.hangsEveryMicroseconds = random.draw(UInt64(2_000_000)...15_000_000)
+        }
+        if work.reasonPermille > 0, random.chance(500) {
+            work.purgeEveryMicroseconds = random.draw(UInt64(300_000)...5_000_000)
+        }
+        // Forks overlap with snapshots, or with idle periods.
+        if network.forksEveryMicroseconds > 0, work.loadPermille == 0 {
+            if random.chance(300) { settings.snapshotEntries = random.draw(UInt64(2)...12) }
+            if random.chance(200) { work.callsPerSecond = 2 }
+        }
     }
 
     private mutating func drawPortions(_ random: inout RandomStream) {

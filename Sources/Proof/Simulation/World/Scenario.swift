@@ -98,6 +98,8 @@ public struct Scenario: Sendable {
         public var failuresPerMillion: UInt64 = 0
         /// Mean time until a disk fills up, or all do; 0 for never.
         public var fillsEveryMicroseconds: Microseconds = 0
+        /// Mean time until a log's disk hangs for a while; 0 for never.
+        var hangsEveryMicroseconds: Microseconds = 0
         /// Disk calls in a thousand after which a loss of power is tried on a copy of the disk.
         public var probePermille: UInt64 = 5
         /// Whether synced sectors rot while a member is down.
@@ -147,6 +149,10 @@ public struct Scenario: Sendable {
         public var reasonPermille: UInt64 = 0
         /// Values in a thousand that are empty.
         var emptyPermille: UInt64 = 0
+        /// Mean time until a member's memory budget holds clients back; 0 for never.
+        var pressureEveryMicroseconds: Microseconds = 0
+        /// Mean time between purges of the change history; 0 for never.
+        var purgeEveryMicroseconds: Microseconds = 0
         /// Whether some of the keys hold validation rules for the others.
         var hasRules = false
         /// Watch streams.
@@ -220,6 +226,7 @@ public struct Scenario: Sendable {
         drawHistory(seed)
         drawContent(seed)
         drawPriorities(seed)
+        drawOverload(seed)
         var ends = RandomStream(seed: seed ^ 0xD15A_57E4)
         endsInDisaster = ends.chance(work.weights.grant > 10 ? 300 : 120)
         var reports = RandomStream(seed: seed ^ 0x4E_9047)
@@ -233,6 +240,8 @@ public struct Scenario: Sendable {
         priorities = (0..<7).map { _ in random.pick([0, 50, 50, 100, 100]) ?? 0 }
         settings.leaderHoldMicroseconds =
             random.draw(UInt64(8)...12) * settings.raft.electionTimeoutMicroseconds
+        settings.maxLeaderBackoffMicroseconds =
+            random.draw(UInt64(5)...60) * settings.raft.electionTimeoutMicroseconds
     }
 
     /// From a stream of its own: validation rules, empty values, frequent progress notifications.
@@ -350,7 +359,7 @@ public struct Scenario: Sendable {
         settings.maxTailBytes = random.draw(512...16_384)
         settings.leaseCheckpointMicroseconds = random.draw(UInt64(1_000_000)...20_000_000)
         settings.watchProgressMicroseconds = random.draw(UInt64(1_000_000)...10_000_000)
-        settings.watchCatchUpBytes = random.draw(200...8_192)
+        settings.scheduling.turnWork = random.draw(12...512)
         settings.maxTxnOperations = random.draw(3...16)
         settings.requestTimeoutMicroseconds = 3_000_000
     }

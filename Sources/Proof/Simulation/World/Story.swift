@@ -17,6 +17,7 @@ extension World {
         case .stateWanted(let index): "send me your state of \(index) or later"
         case .placement(let placement, let canLead):
             "priority \(placement.leaderPriority), \(canLead ? "can" : "cannot") lead"
+        case .steppedDown(let term): "I have stepped down in term \(term)"
         case .leaderHold(let term): "stay the leader of term \(term)"
         case .memberRefused(_, _, let message): "no change: \(message)"
         case .leaseAnswer(let answer): "lease answer \(answer.outcome)"

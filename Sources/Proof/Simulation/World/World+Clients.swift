@@ -55,15 +55,15 @@ extension World {
     private func call(_ member: Member, from callers: [Int]) {
         guard member.isRunning, !callers.isEmpty else { return }
         let batch = callers.map { makeCall($0, to: member) }
-        deliver(
-            .requests(
-                batch.map {
-                    ClientRequest(
-                        id: $0.id, kind: $0.kind, body: $0.body, principal: $0.principal,
-                        extras: $0.isPersonal ? EntryExtras(reason: []).encode() : [],
-                        timeoutMicroseconds: $0.timeoutMicroseconds)
-                }),
-            to: member)
+        let requests: [ClientRequest] = batch.map { call in
+            var request = ClientRequest(
+                id: call.id, kind: call.kind, body: call.body, principal: call.principal,
+                extras: call.isPersonal ? EntryExtras(reason: []).encode() : [],
+                timeoutMicroseconds: call.timeoutMicroseconds)
+            request.client = Self.client(ofSession: call.session)
+            return request
+        }
+        deliver(.requests(requests), to: member)
     }
 
     /// One in `share` of all clients that wait for nothing turn to a member at the same moment.
@@ -125,7 +125,7 @@ extension World {
     ) {
         if clients.operatorRequests.contains(request) {
             clients.membershipRequests[request] = nil
-            return
+            return guarded { () throws(Violation) in try checkPurge(request, result) }
         }
         if recovery?.isProbe(request) ?? false {
             recovery?.answered(request, result, refusals: dueRefusals)
@@ -148,6 +148,7 @@ extension World {
                     (call \(call.id))
                     """)
                 try checkProgress(of: call, failure.error)
+                try checkFailover(of: call, failure.error, at: member)
                 try clients.oracle.failed(call, failure)
                 clients.history.failed(call, failure)
             }

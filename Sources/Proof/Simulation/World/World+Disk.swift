@@ -153,6 +153,7 @@ extension World {
             losePower(member)
         } else if let loaded {
             member.received = snapshot
+            member.process?.lastSnapshotReceived = now
             let sender = members[snapshot.sender].id
             tell("n\(member.id) received snapshot \(loaded.base.index) from n\(sender)")
             deliver(.snapshotReceived(loaded, from: sender, term: snapshot.term), to: member)

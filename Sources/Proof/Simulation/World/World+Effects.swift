@@ -11,9 +11,11 @@ extension World {
         case .respond(let answers):
             for answer in answers {
                 noteInTrace(answer.message)
+                checkMemoryBudget(serving: answer.request, answer.message, at: member)
                 answered(answer.request, .success(answer.message), by: member)
             }
         case .readRange(let request, let range, let view):
+            checkMemoryBudget(serving: request, nil, at: member)
             beginRange(request, range, view, of: member)
         case .fail(let request, let failure):
             noteInTrace(request)
@@ -47,6 +49,12 @@ extension World {
         case .runStoreJob(let job):
             // Now and then it outlasts an election.
             let longest: UInt64 = rangeRandom.chance(10) ? 1_500_000 : 3_000
+            // The membership changes while apply lags.
+            if longest > 3_000, scenario.machine.membershipEveryMicroseconds > 0,
+                member === leadingMember
+            {
+                schedule(.membershipChange, in: rangeRandom.draw(0...100_000))
+            }
             schedule(
                 .storeJob(member: member.position, boot: member.boot, job),
                 in: rangeRandom.draw(10...(phase == .faults ? longest : 3_000)))
@@ -73,6 +81,14 @@ extension World {
         case .transferringToPreferred(let target): checkTransfer(from: member, to: target)
         case .membersChanged, .audit: break
         case .checkAgain(let request): schedule(.resubmit(request, member: member.position), in: 0)
+        case .validate(let request):
+            guard let validated = member.validator.validate(request) else {
+                return answered(
+                    request.id, .failure(RequestFailure(SimulatedValidator.rejection)), by: member)
+            }
+            schedule(.resubmit(validated, member: member.position), in: rangeRandom.draw(0...3_000))
+        case .diskStalled(let isStalled):
+            tell("n\(member.id)'s disk \(isStalled ? "is stalled" : "works again")")
         case .compacting(let compaction):
             tell("n\(member.id) compacts to \(compaction.revision), for \(compaction.reason)")
         case .roomChanged(let shortage):

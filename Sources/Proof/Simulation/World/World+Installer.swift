@@ -54,6 +54,8 @@ extension Scenario {
         scenario.faultMicroseconds = 30 * timeout
         (scenario.work.weights.wills, scenario.work.weights.users) = (4, random.chance(300) ? 4 : 0)
         scenario.work.callsPerSecond = 4
+        // Every class of work must progress, also one step at a time.
+        if seed / steadySeeds % 2 == 0 { scenario.settings.scheduling.turnWork = 4 }
         if random.chance(700) {
             let delay = random.draw(timeout / 5...timeout * 45 / 100)
             scenario.network.minDelayMicroseconds = delay - delay / 20
@@ -125,7 +127,8 @@ extension World {
 
     /// In a steady run, no request to an initial member times out under an established leader.
     func checkProgress(of call: Call, _ error: EtcdError) throws(Violation) {
-        guard scenario.isSteady, phase == .faults, error.code == .unavailable,
+        guard scenario.isSteady, phase == .faults,
+            error.code == .unavailable || error == .tooManyRequests,
             call.timeoutMicroseconds == nil, call.member < scenario.members, newestLeadership > 0,
             call.invokedAt
                 > max(newestLeadership, installer.lastTransfer)

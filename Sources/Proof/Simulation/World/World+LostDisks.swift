@@ -177,7 +177,8 @@ extension World {
         switch try? PeerCodec.decode(frame, from: member.id, to: 0) {
         case .placement, .forwardRefused, .memberRefused: return
         case .leaseAnswer(let answer): if case .notLeader = answer.outcome { return }
-        case .raft, .forward, .leaseCall, .memberCall, .stateWanted, .leaderHold, nil: break
+        case .raft, .forward, .leaseCall, .memberCall, .stateWanted, .leaderHold, .steppedDown, nil:
+            break
         }
         guarded { () throws(Violation) in
             throw Violation("OldCopiesStayOut", "\(member.id) takes part with an older directory")

@@ -31,6 +31,7 @@ public final class World {
         case blow(Ambush.Blow, member: Int, boot: UInt64)
         case callers(at: Int)
         case deposedSought
+        case membershipChange
         case healLink(from: Int, to: Int)
         case roomMade(member: Int)
         case mending(member: Int)
@@ -38,7 +39,8 @@ public final class World {
         case resume(Int)
         case probe(Int)
         case installer
-        /// A write whose validation rule changed is submitted again.
+        case pressureEnds(member: Int, boot: UInt64, client: ClientID?)
+        /// A write is submitted again, after its validation or a change of its rule.
         case resubmit(ClientRequest, member: Int)
     }
     enum LinkNews {
@@ -127,7 +129,7 @@ public final class World {
         lookout = Lookout(scenario: scenario, random: root.forked(8))
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         leadersHearAQuorum = LeadersHearAQuorum(
-            patience: 2 * timeout + 2 * timeout * scenario.machine.slowestPerMillion / 1_000_000
+            patience: timeout + timeout * scenario.machine.slowestPerMillion / 1_000_000
                 + 10_000)
         preferredTransfers = PreferredTransfers(
             electionTimeout: timeout, checksTimes: !scenario.machine.jumps)
@@ -237,11 +239,14 @@ public final class World {
             if members[position].boot == boot { blowFalls(blow, on: members[position]) }
         case .callers(let position): everybodyCalls(members[position], share: 1)
         case .deposedSought: seekDeposed()
+        case .membershipChange: if phase == .faults { changeMembership() }
         case .installer: installerActs()
         case .resubmit(let request, let position):
             if clients.calls[request.id] != nil {
                 deliver(.requests([request]), to: members[position])
             }
+        case .pressureEnds(let position, let boot, let client):
+            if members[position].boot == boot { relieve(members[position], client: client) }
         case .healLink(let from, let to): healLink(from: from, to: to)
         case .roomMade(let position): makeRoom(members[position])
         case .mending(let position): mend(members[position])
@@ -554,13 +559,16 @@ public final class World {
                     by: [replica.configuration, before ?? replica.configuration],
                     platters: platter(of:))
                 let bytes = try entryBytes(position)
+                let earlierVersion: UInt32 = clients.oracle.model.rulesVersion
                 try clients.oracle.committed(bytes, at: position, now: now)
                 guard let envelope = try? Envelope(decoding: bytes) else { continue }
                 try timesGoOn.observe(envelope, at: position)
-                if envelope.kind == .clusterVersion, let rules = ClusterRules.decode(envelope.body)
+                if envelope.kind == .clusterVersion, let rules = ClusterRules.decode(envelope.body),
+                    rules.version > earlierVersion
                 {
                     try checkUpgraded(replica.configuration.members, rules)
                 }
+                if envelope.kind == .purge { try purgeCommitted(envelope) }
                 if envelope.kind == .leaseCheckpoint {
                     springAmbushes(at: .recordsLeases, on: leadingMember)
                 }

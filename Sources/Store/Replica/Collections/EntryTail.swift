@@ -9,7 +9,7 @@ struct EntryTail {
     private var entries: [[UInt8]] = []
     private var head = 0
     private(set) var firstIndex: LogIndex
-    private var byteCount = 0
+    private(set) var byteCount = 0
 
     /// Bytes of applied entries that are kept at most.
     private let maxAppliedBytes: Int

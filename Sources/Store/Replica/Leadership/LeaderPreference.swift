@@ -9,14 +9,15 @@ import RaftCore
 struct LeaderPreference {
     /// How long a target must have been healthy and caught up.
     static let settleElectionTimeouts: UInt64 = 3
-    /// The pause after a failed transfer. It doubles with each further failure.
+    /// The pause after a failed transfer, or after a member has failed as the leader. It doubles with
+    /// each further failure.
     static let firstBackoffElectionTimeouts: UInt64 = 5
-    static let maxBackoffElectionTimeouts: UInt64 = 60
+    /// A member that has led for this long starts with the shortest pause again.
+    static let provenElectionTimeouts: UInt64 = 60
     private static let reviewsPerElectionTimeout: UInt64 = 4
 
-    /// A transfer that has not been seen to succeed.
-    private struct Attempt {
-        let backoff: Microseconds
+    private struct Backoff {
+        let pause: Microseconds
         let retryAt: Microseconds
     }
 
@@ -27,9 +28,12 @@ struct LeaderPreference {
     private var lastReview: (time: Microseconds, commitIndexes: (LogIndex, LogIndex)) = (0, (0, 0))
     private var healthySince: [MemberID: Microseconds] = [:]
     /// Outlives this member's term, which a failed transfer may end.
-    private var attempts: [MemberID: Attempt] = [:]
-    /// The target of the latest attempt, until the next leader is known.
-    private var awaitedLeader: MemberID?
+    private var backoffs: [MemberID: Backoff] = [:]
+    /// The latest transfer, until the next leader is known. It counts as failed until then, and its
+    /// target gets the earlier backoff back if it succeeds.
+    private var attempt: (target: MemberID, earlier: Backoff?)?
+    /// The other member that this one follows.
+    private var followed: (leader: MemberID, term: Term, since: Microseconds)?
     /// The term that an operator gave this member with MoveLeader.
     private var hold: (term: Term, until: Microseconds) = (0, 0)
 
@@ -56,12 +60,35 @@ struct LeaderPreference {
         peersChanged(&node)
     }
 
-    mutating func leaderChanged(to leader: MemberID?, _ node: inout NodeState) {
+    mutating func leaderChanged(to leader: MemberID?, term: Term, _ node: inout NodeState) {
         healthySince = [:]
+        judgeFormerLeader(currentTerm: term, node)
         guard let leader else { return }
-        if leader == awaitedLeader { attempts[leader] = nil }
-        awaitedLeader = nil
+        if leader != node.id { followed = (leader, term, node.now) }
+        if let attempt, leader == attempt.target { backoffs[leader] = attempt.earlier }
+        attempt = nil
         peersChanged(&node)
+    }
+
+    /// A leader has failed if it fell silent, stepped down, or left because it was unfit to lead.
+    private mutating func judgeFormerLeader(currentTerm: Term, _ node: borrowing NodeState) {
+        guard let (leader, term, since) = followed.take() else { return }
+        let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
+        if node.now >= since + Self.provenElectionTimeouts * timeout { backoffs[leader] = nil }
+        if term == currentTerm || node.now >= node.core.lastLeaderContact + timeout
+            || node.placements.canLead(leader, now: node.now) == false
+        {
+            backOff(from: leader, node)
+        }
+    }
+
+    private mutating func backOff(from member: MemberID, _ node: borrowing NodeState) {
+        let first: Microseconds =
+            Self.firstBackoffElectionTimeouts * node.settings.raft.electionTimeoutMicroseconds
+        let doubled: Microseconds = 2 * (backoffs[member]?.pause ?? 0)
+        let pause: Microseconds = max(
+            first, min(doubled, node.settings.maxLeaderBackoffMicroseconds))
+        backoffs[member] = Backoff(pause: pause, retryAt: node.now + pause)
     }
 
     mutating func peersChanged(_ node: inout NodeState) {
@@ -106,7 +133,7 @@ struct LeaderPreference {
             $0 == node.id || node.connectedPeers.contains($0)
         }
         return reachable >= voters.quorumSize && !node.log.isShortOfRoom && !isShuttingDown
-            && !node.store.isInDoubt(node.id)
+            && !node.isDiskStalled && !node.store.isInDoubt(node.id)
     }
 
     private func announce(to peer: MemberID, _ node: inout NodeState) {
@@ -136,7 +163,7 @@ struct LeaderPreference {
         healthySince = Dictionary(
             uniqueKeysWithValues: preferred.map { ($0, healthySince[$0] ?? node.now) })
         guard !node.core.isTransferring, holdEnd(node) == nil else { return }
-        let open: [MemberID] = preferred.filter { node.now >= attempts[$0]?.retryAt ?? 0 }
+        let open: [MemberID] = preferred.filter { node.now >= backoffs[$0]?.retryAt ?? 0 }
         // Waiting for the highest priority saves a second transfer.
         let highest: UInt8? = open.first.map(node.placements.priority)
         let target: MemberID? = open.first {
@@ -144,11 +171,8 @@ struct LeaderPreference {
                 && node.now >= healthySince[$0]! + Self.settleElectionTimeouts * timeout
         }
         guard let target else { return }
-        let backoff: Microseconds =
-            attempts[target].map { min(2 * $0.backoff, Self.maxBackoffElectionTimeouts * timeout) }
-            ?? Self.firstBackoffElectionTimeouts * timeout
-        attempts[target] = Attempt(backoff: backoff, retryAt: node.now + backoff)
-        awaitedLeader = target
+        attempt = (target, backoffs[target])
+        backOff(from: target, node)
         node.effects.append(.transferringToPreferred(target))
         node.core.step(.transferLeadership(to: target), now: node.now)
     }

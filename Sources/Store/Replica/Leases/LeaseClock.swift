@@ -18,6 +18,17 @@ struct LeaseClock {
         var isExpiring = false
         /// Remaining time is recorded in the log and must be cleared before a renewal counts.
         var hasCheckpoint: Bool
+        /// When the latest renewal that still waits was received, and until when it keeps the lease.
+        var hold: (receivedAt: Microseconds, until: Microseconds)?
+        /// When the time ends that earlier leaders may have promised. Set only while leaders change
+        /// often, and until a renewal arrives.
+        var inheritedEnd: Microseconds?
+
+        var grantedMicroseconds: Microseconds { Microseconds(grantedSeconds) * 1_000_000 }
+
+        mutating func release(for receivedAt: Microseconds) {
+            if let held = hold?.receivedAt, held <= receivedAt { hold = nil }
+        }
     }
 
     /// The items by lease, in `LeaseShard`s.
@@ -51,6 +62,9 @@ struct LeaseClock {
 
     /// How often remaining times are recorded.
     private var checkpointMicroseconds: Microseconds = 0
+    /// The pause before the next checkpoint. For inherited leases it begins at a second, and doubles.
+    private var checkpointPause: Microseconds = 0
+    private var startedAt: Microseconds = 0
 
     /// Nothing is taken as due before this.
     private var pausedUntil: Microseconds = 0
@@ -67,7 +81,7 @@ struct LeaseClock {
     mutating func start(now: Microseconds, checkpointEvery interval: Microseconds) {
         self = LeaseClock()
         isRunning = true
-        checkpointMicroseconds = interval
+        (checkpointMicroseconds, checkpointPause, startedAt) = (interval, interval, now)
         nextCheckpoint = now + interval
     }
 
@@ -83,6 +97,33 @@ struct LeaseClock {
         noteEnd(of: items[lease])
         items[lease] = item
         queue.push(deadline, lease)
+    }
+
+    /// Has the remaining time of a lease recorded early, unless it is renewed first.
+    mutating func inherit(_ lease: Int64, promisedUntil end: Microseconds) {
+        items[lease]?.inheritedEnd = end
+        checkpointPause = min(checkpointPause, Self.firstCheckpointMicroseconds)
+        nextCheckpoint = min(nextCheckpoint, startedAt + checkpointPause)
+    }
+
+    /// The log counts whole seconds.
+    private static let firstCheckpointMicroseconds: Microseconds = 1_000_000
+    /// How often a lease is looked at that only a waiting renewal keeps.
+    private static let heldReviewMicroseconds: Microseconds = 100_000
+
+    /// Keeps a lease until a renewal is decided. If that times out, it counts from its deadline.
+    mutating func hold(_ lease: Int64, for receivedAt: Microseconds, until deadline: Microseconds) {
+        let shard = LeaseShard.of(lease)
+        guard let place = items.shards[shard].index(forKey: lease) else { return }
+        var item: Item = items.shards[shard].values[place]
+        item.hold = (receivedAt, max(item.hold?.until ?? 0, deadline + item.grantedMicroseconds))
+        item.inheritedEnd = nil
+        items.shards[shard].values[place] = item
+    }
+
+    /// The renewal that was received at this time is denied.
+    mutating func release(_ lease: Int64, for receivedAt: Microseconds) {
+        items[lease]?.release(for: receivedAt)
     }
 
     mutating func remove(_ lease: Int64) {
@@ -112,21 +153,21 @@ struct LeaseClock {
         case hasCheckpoint
     }
 
-    /// Gives a lease its whole time, from a moment on.
-    mutating func renew(_ lease: Int64, from start: Microseconds) -> Renewal {
+    /// Gives a lease its whole time from now on, for a renewal that was received at `start`.
+    mutating func renew(_ lease: Int64, from start: Microseconds, now: Microseconds) -> Renewal {
         // The key is hashed once: that is most of what a renewal costs here.
         let shard = LeaseShard.of(lease)
         guard let place = items.shards[shard].index(forKey: lease) else { return .gone }
         var item = items.shards[shard].values[place]
         if item.isExpiring { return .isExpiring }
         // A checkpoint that follows a later renewal covers this one as well.
-        if let latest = item.renewedFrom, start <= latest {
-            return .renewed(seconds: item.grantedSeconds)
+        if item.renewedFrom.map({ start > $0 }) ?? true {
+            if item.hasCheckpoint { return .hasCheckpoint }
+            item.renewedFrom = start
         }
-        if item.hasCheckpoint { return .hasCheckpoint }
-        let deadline = start + Microseconds(item.grantedSeconds) * 1_000_000
-        item.deadline = max(item.deadline, deadline)
-        item.renewedFrom = start
+        item.deadline = max(item.deadline, now + item.grantedMicroseconds)
+        item.inheritedEnd = nil
+        item.release(for: start)
         items.shards[shard].values[place] = item
         return .renewed(seconds: item.grantedSeconds)
     }
@@ -156,11 +197,13 @@ struct LeaseClock {
             guard let item = items[lease], item.queuedAt == first.key, !item.isExpiring else {
                 continue
             }
-            if item.deadline <= now {
+            if item.deadline > now {
+                enqueue(lease)
+            } else if let hold = item.hold, hold.until > now {
+                enqueue(lease, notBefore: now + Self.heldReviewMicroseconds)
+            } else {
                 items[lease]!.isExpiring = true
                 due.append(lease)
-            } else {
-                enqueue(lease)
             }
         }
         expiringCount = due.count
@@ -176,8 +219,8 @@ struct LeaseClock {
         enqueue(lease)
     }
 
-    private mutating func enqueue(_ lease: Int64) {
-        let deadline = items[lease]!.deadline
+    private mutating func enqueue(_ lease: Int64, notBefore earliest: Microseconds = 0) {
+        let deadline = max(items[lease]!.deadline, earliest)
         items[lease]!.queuedAt = deadline
         queue.push(deadline, lease)
     }
@@ -188,7 +231,8 @@ struct LeaseClock {
         now: Microseconds, limit: Int
     ) -> [(lease: Int64, secondsLeft: Int64)] {
         guard isRunning, now >= nextCheckpoint else { return [] }
-        var (shard, next) = checkpointRound ?? (0, now + checkpointMicroseconds)
+        let isEarly: Bool = checkpointPause < checkpointMicroseconds
+        var (shard, next) = checkpointRound ?? (0, now + checkpointPause)
         var leases: [Int64] = []
         while shard < LeaseShard.count, leases.count < limit {
             leases += items.shards[shard].keys.sorted()
@@ -196,7 +240,16 @@ struct LeaseClock {
         }
         checkpointRound = shard < LeaseShard.count ? (shard, next) : nil
         nextCheckpoint = checkpointRound == nil ? next : now + Replica.backgroundStepMicroseconds
-        return checkpoint(of: leases, now: now)
+        if checkpointRound == nil {
+            checkpointPause = min(2 * checkpointPause, checkpointMicroseconds)
+        }
+        // A short lease is over before a regular checkpoint could help.
+        let wanted: [Int64] = leases.filter { lease in
+            guard let item = items[lease] else { return false }
+            return item.inheritedEnd != nil
+                || !isEarly && item.grantedMicroseconds > checkpointMicroseconds
+        }
+        return checkpoint(of: wanted, now: now)
     }
 
     /// The same for some leases.
@@ -207,7 +260,9 @@ struct LeaseClock {
             guard let item = items[lease], !item.isExpiring, item.deadline > now + 1_000_000 else {
                 return nil
             }
-            return (lease, Int64((item.deadline - now + 999_999) / 1_000_000))
+            // The next leader adds its own election timeout, so this one's is left out.
+            let end: Microseconds = max(item.inheritedEnd ?? item.deadline, now + 1)
+            return (lease, Int64((end - now + 999_999) / 1_000_000))
         }
     }
 }

@@ -12,6 +12,9 @@ struct LeaseExpirer {
     private var clearing: [Int64: (index: LogIndex, renewal: Microseconds)] = [:]
     /// When the clock started.
     private var startedAt: Microseconds = 0
+    /// When this member applied the beginning of the current term and of the one before. Its own
+    /// start counts as one.
+    private var termStarts: (previous: Microseconds, current: Microseconds) = (0, 0)
     /// Whether each `LeaseShard` is still to be loaded into the clock; empty when none is.
     private var isUnloaded: [Bool] = []
 
@@ -21,10 +24,20 @@ struct LeaseExpirer {
         return min(clock.nextDeadline, node.now + Replica.backgroundStepMicroseconds)
     }
 
-    /// Renewals wait while applying is paused, so expiry must wait too.
     private func isActive(_ node: borrowing NodeState) -> Bool {
-        node.core.isLeader && clock.isRunning && !node.backgroundApply.isRunning
-            && !node.awaitsWatchers
+        node.core.isLeader && clock.isRunning
+    }
+
+    mutating func termBegan(now: Microseconds) { termStarts = (termStarts.current, now) }
+
+    /// Keeps a lease while its renewal waits. This member's state may lag, so the permission is
+    /// checked again before the renewal is acknowledged.
+    mutating func hold(for read: LeaseRead, _ node: borrowing NodeState) {
+        guard clock.isRunning,
+            (try? node.store.checkRenewal(of: read.lease, by: read.principal)) != nil
+        else { return }
+        load(shard: LeaseShard.of(read.lease), node)
+        clock.hold(read.lease, for: read.receivedAt, until: read.deadline.time)
     }
 
     mutating func stepDown() {
@@ -65,6 +78,14 @@ struct LeaseExpirer {
                 deadline: startedAt + microseconds(seconds)
                     + node.settings.raft.electionTimeoutMicroseconds,
                 hasCheckpoint: lease.remainingSeconds > 0)
+            // Each leader starts the lease anew. If they change faster than it runs out, only a
+            // checkpoint can end it.
+            let previousTerm: Microseconds = termStarts.current - termStarts.previous
+            if previousTerm < microseconds(seconds) + 2
+                * node.settings.raft.electionTimeoutMicroseconds
+            {
+                clock.inherit(lease.id, promisedUntil: startedAt + microseconds(seconds))
+            }
         }
         return leases.count
     }
@@ -119,12 +140,7 @@ struct LeaseExpirer {
 
     private mutating func checkpointLeases(_ node: inout NodeState) {
         let limit = node.settings.portions.recordedLeases
-        record(
-            clock.takeCheckpoint(now: node.now, limit: limit).filter { lease, _ in
-                // A short lease is over before a checkpoint could help.
-                let granted = node.store.lease(lease)?.grantedSeconds ?? 0
-                return microseconds(granted) > node.settings.leaseCheckpointMicroseconds
-            }, &node)
+        record(clock.takeCheckpoint(now: node.now, limit: limit), &node)
     }
 
     private mutating func checkpointWills(_ node: inout NodeState) {
@@ -168,7 +184,7 @@ struct LeaseExpirer {
             }
             clearing[lease] = nil
             clock.noteCheckpoint(lease, isPresent: false)
-            _ = clock.renew(lease, from: renewal)
+            _ = clock.renew(lease, from: renewal, now: node.now)
             return true
         }
         let item = LeaseCheckpoint.Item(id: lease, remainingSeconds: 0)

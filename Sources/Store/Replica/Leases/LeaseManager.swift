@@ -12,7 +12,8 @@ struct PendingLeaseCall {
 /// Lease renewals and TTL queries: served on the leader, forwarded by a follower.
 ///
 /// A renewal is acknowledged only after a leadership round that began after it came: a leader that
-/// was deposed without knowing must not promise time that its successor doesn't grant.
+/// was deposed without knowing must not promise time that its successor doesn't grant. It also waits
+/// for earlier entries, which may end the lease. The lease does not expire meanwhile.
 struct LeaseManager {
     var expirer: LeaseExpirer = LeaseExpirer()
     /// By context, which begins at random, so that an answer meant for an earlier life of this
@@ -56,7 +57,15 @@ struct LeaseManager {
             caller: .client(request.id, wantsKeys: wantsKeys), principal: request.principal,
             receivedAt: node.now,
             deadline: node.deadline(of: request))
-        if node.core.isLeader { reads.pending.add(read) } else { forward(read, &node) }
+        if node.core.isLeader { receive(read, node, &reads) } else { forward(read, &node) }
+    }
+
+    /// A lease call has reached the leader.
+    private mutating func receive(
+        _ read: LeaseRead, _ node: borrowing NodeState, _ reads: inout ReadPath
+    ) {
+        if read.purpose == .renew { expirer.hold(for: read, node) }
+        reads.pending.add(read)
     }
 
     /// Sends a lease call of this member's client to the leader, now or once there is one.
@@ -88,22 +97,22 @@ struct LeaseManager {
             }
             _ = leaseCalls.remove(context)
             read.receivedAt = node.now
-            reads.pending.add(read)
+            receive(read, node, &reads)
         }
     }
 
-    func acceptForwarded(
+    mutating func acceptForwarded(
         _ call: PeerMessage.LeaseCall, from peer: MemberID, _ node: inout NodeState,
         _ reads: inout ReadPath
     ) {
         guard node.core.isLeader else {
             return reply(.notLeader, to: peer, context: call.context, &node)
         }
-        reads.pending.add(
+        receive(
             LeaseRead(
                 purpose: call.purpose, lease: call.lease,
                 caller: .member(peer, context: call.context), principal: call.principal,
-                receivedAt: node.now, deadline: node.ownDeadline))
+                receivedAt: node.now, deadline: node.ownDeadline), node, &reads)
     }
 
     /// This member led when the call came, and has applied all that was committed then.
@@ -130,6 +139,7 @@ struct LeaseManager {
                 query(read, &node, &reads)
             }
         } catch {
+            if read.purpose == .renew { expirer.clock.release(read.lease, for: read.receivedAt) }
             answer(read, .refused(error), &node)
         }
     }
@@ -137,7 +147,7 @@ struct LeaseManager {
     private mutating func renew(
         _ read: LeaseRead, _ node: inout NodeState, _ reads: inout ReadPath
     ) {
-        switch expirer.clock.renew(read.lease, from: read.receivedAt) {
+        switch expirer.clock.renew(read.lease, from: read.receivedAt, now: node.now) {
         case .renewed(let seconds):
             answer(
                 read,

@@ -28,6 +28,7 @@ package enum PeerCodec {
         case leaseCallByUser = 40
         case placement = 41
         case leaderHold = 42
+        case steppedDown = 43
     }
 
     // MARK: - Writing
@@ -80,6 +81,9 @@ package enum PeerCodec {
             frame.append(lengthPrefixed: placement.zone.utf8)
         case .leaderHold(let term):
             frame.append(Tag.leaderHold.rawValue)
+            frame.append(littleEndian: term)
+        case .steppedDown(let term):
+            frame.append(Tag.steppedDown.rawValue)
             frame.append(littleEndian: term)
         case .memberRefused(let sequence, let code, let message):
             frame.append(Tag.memberRefused.rawValue)
@@ -234,6 +238,7 @@ package enum PeerCodec {
                 MemberPlacement(zone: try reader.string(), leaderPriority: priority),
                 canLead: canLead)
         case .leaderHold: return .leaderHold(try reader.number())
+        case .steppedDown: return .steppedDown(try reader.number())
         case .forwardRefused: return .forwardRefused(try decodeRefusal(&reader, reason: nil))
         case .forwardRefusedWithReason:
             let term = try reader.number()
@@ -332,7 +337,7 @@ package enum PeerCodec {
             return .readIndexResponse(context: context, index: isKnown ? index : nil)
         case .forward, .forwardRefused, .forwardRefusedWithReason, .leaseCall, .leaseCallByUser,
             .leaseAnswer,
-            .memberCall, .memberRefused, .stateWanted, .placement, .leaderHold:
+            .memberCall, .memberRefused, .stateWanted, .placement, .leaderHold, .steppedDown:
             preconditionFailure("these are decoded before")
         }
     }

@@ -32,6 +32,8 @@ package enum PeerMessage: Equatable, Sendable {
     case placement(MemberPlacement, canLead: Bool)
     /// An operator has chosen the receiver to lead this term, whatever its priority.
     case leaderHold(Term)
+    /// The sender led this term, and has stepped down. Only for `PeerAbilities.hearsStepDown`.
+    case steppedDown(Term)
 
     package struct ForwardRefusal: Equatable, Sendable {
         /// The writes, by sequence.
@@ -126,10 +128,13 @@ public struct PeerAbilities: OptionSet, Equatable, Sendable {
     public static let knowsPlacement: PeerAbilities = PeerAbilities(rawValue: 128)
     /// It supports cluster version 7.
     public static let revokesTokens: PeerAbilities = PeerAbilities(rawValue: 256)
+    /// It takes a leader's notice of stepping down as evidence.
+    public static let hearsStepDown: PeerAbilities = PeerAbilities(rawValue: 512)
     /// All that this version is able to.
     public static let all: PeerAbilities = [
         .changesMembers, .followsRules, .echoes, .knowsUsers, .remembers,
         .checksIndirectPermissions, .purgesAndValidatesDocuments, .knowsPlacement, .revokesTokens,
+        .hearsStepDown,
     ]
 
     /// The newest version of the cluster's rules that it follows.

@@ -27,6 +27,7 @@ struct PendingRead {
     var kind: Kind
     /// Who calls.
     var principal: Principal?
+    var client: ClientID = 0
 }
 
 /// A value too large to be copied at each step of its way.
@@ -88,6 +89,8 @@ struct PendingReads {
     private var nextReady = 0
     /// When it was known that they may be served once enough is applied.
     private(set) var readySince: Microseconds = 0
+    /// The deadline of the read that `popReady` returned last.
+    private(set) var readyDeadline: CallDeadline = CallDeadline(time: 0, isClients: false)
     private var nextContext: UInt64
     /// When unanswered questions are asked again, for a message may be lost.
     private var retryAt: Microseconds = .max
@@ -113,12 +116,21 @@ struct PendingReads {
 
     mutating func add(
         _ request: RequestID, _ kind: consuming PendingRead.Kind, by principal: Principal? = nil,
-        deadline: CallDeadline
+        client: ClientID = 0, deadline: CallDeadline
     ) {
-        let read = PendingRead(request: request, kind: kind, principal: principal)
+        let read = PendingRead(request: request, kind: kind, principal: principal, client: client)
         let number = calls.add(read, deadline: deadline)
         numbers.insert(number, at: request)
         fresh.append(number)
+    }
+
+    @inline(__always)
+    mutating func add(
+        _ request: ClientRequest, _ kind: consuming PendingRead.Kind, _ node: borrowing NodeState
+    ) {
+        add(
+            request.id, kind, by: request.principal, client: request.client,
+            deadline: node.deadline(of: request))
     }
 
     /// Takes in a watch whose rights are in doubt.
@@ -241,7 +253,8 @@ struct PendingReads {
             while nextReady < ready.count {
                 let number = ready[nextReady]
                 nextReady += 1
-                guard let read = calls.remove(number) else { continue }
+                guard let (read, deadline) = calls.take(number) else { continue }
+                readyDeadline = deadline
                 if let request = read.request { _ = numbers.remove(request) }
                 return read
             }

@@ -25,13 +25,15 @@ struct ReadPath {
     ) throws(RequestFailure) {
         let range = try acceptedRange(request.body[...])
         // What this member's own state denies is asked of the present one.
-        if range.serializable, node.store.allows(range, to: request.principal) {
-            node.serve(range, for: request.id, by: request.principal)
-        } else {
-            pending.add(
-                request.id, .range(Shared(consume range)), by: request.principal,
-                deadline: node.deadline(of: request))
+        guard range.serializable, node.store.allows(range, to: request.principal) else {
+            return pending.add(request, .range(Shared(consume range)), node)
         }
+        guard node.mayRead(in: range.lane, for: request.client), !node.queue.isMemoryFull else {
+            return node.enqueue(.range(Shared(consume range)), for: request)
+        }
+        let earlierWork: Int = node.responseWork
+        node.serve(range, for: request.id, by: request.principal)
+        node.chargeRead(in: range.lane, since: earlierWork)
     }
 
     mutating func acceptMemberList(

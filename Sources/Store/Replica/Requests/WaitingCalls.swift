@@ -79,6 +79,11 @@ struct WaitingCalls<Call> {
     /// Takes a call out.
     mutating func remove(_ number: UInt64) -> Call? { slots.remove(number)?.call }
 
+    /// Takes a call out, with its deadline.
+    mutating func take(_ number: UInt64) -> (call: Call, deadline: CallDeadline)? {
+        slots.remove(number).map { ($0.call, $0.deadline) }
+    }
+
     /// The earliest deadline, or an earlier one of a call that was answered meanwhile.
     var nextDeadline: Microseconds? {
         guard let newest else { return deadlines.first?.key }

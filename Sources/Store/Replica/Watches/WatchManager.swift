@@ -10,8 +10,7 @@ struct WatchManager: ~Copyable {
     private var hub: WatchHub
     private var outbox: WatchOutbox = WatchOutbox()
     private var watchersAreBehind = false
-    /// What clients said on streams whose next watch this member's own state denied, that one first.
-    private var heldWatchMessages: [WatchStreamID: [WatchRequest]] = [:]
+    private var held: HeldWatchRequests = HeldWatchRequests()
     private var progressDeadline: Microseconds
 
     init(_ node: borrowing NodeState) {
@@ -21,10 +20,18 @@ struct WatchManager: ~Copyable {
 
     var watcherCount: Int { hub.watcherCount }
 
+    func watcherCount(on stream: WatchStreamID) -> Int { hub.watcherCount(on: stream) }
+
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        watchersAreBehind || hub.needsSweep || hub.needsStep || !outbox.isEmpty
+        if !outbox.isEmpty || mayCatchUp(node) { return min(progressDeadline, node.nextTurn) }
+        return hub.needsSweep || hub.needsStep
             ? min(progressDeadline, node.now + Replica.backgroundStepMicroseconds)
             : progressDeadline
+    }
+
+    /// Watchers that are behind wait in the history, which costs no memory.
+    private func mayCatchUp(_ node: borrowing NodeState) -> Bool {
+        watchersAreBehind && !outbox.isBacklogged && !hub.isBusy && !node.queue.isMemoryFull
     }
 
     // MARK: - Streams
@@ -38,7 +45,7 @@ struct WatchManager: ~Copyable {
 
     mutating func close(_ stream: WatchStreamID) {
         hub.closeStream(stream)
-        heldWatchMessages[stream] = nil
+        _ = held.remove(stream)
     }
 
     /// Runs on the timer rather than on each close, because a connection closes many streams at once.
@@ -46,11 +53,11 @@ struct WatchManager: ~Copyable {
 
     mutating func failAll(_ error: EtcdError, _ node: inout NodeState) {
         // Also those whose first watch waits for an answer.
-        for stream in Set(hub.streamIDs).union(heldWatchMessages.keys).sorted() {
+        for stream in Set(hub.streamIDs).union(held.streams).sorted() {
             hub.closeStream(stream)
             node.effects.append(.watchFailed(stream, error))
         }
-        heldWatchMessages = [:]
+        held = HeldWatchRequests()
     }
 
     mutating func accept(
@@ -73,32 +80,42 @@ struct WatchManager: ~Copyable {
             node.effects.append(.watchFailed(stream, .malformed(error)))
             return
         }
-        if let count = heldWatchMessages[stream]?.count {
-            guard count < node.settings.maxParkedRequests else {
-                heldWatchMessages[stream] = nil
-                return node.effects.append(.watchFailed(stream, .tooManyRequests))
-            }
-            heldWatchMessages[stream]?.append(request)
-        } else {
-            carryOut(
-                request, on: stream, by: principal, isCertain: !node.store.isAuthEnabled, node,
-                &reads)
+        if !held.contains(stream),
+            carryOut(request, on: stream, by: principal, isCertain: !node.store.isAuthEnabled, node)
+        {
+            return
         }
+        let isFirst: Bool = !held.contains(stream)
+        guard held.append(bytes, on: stream, limit: node.settings.scheduling.maxHeldWatchBytes)
+        else {
+            close(stream)
+            return node.effects.append(.watchFailed(stream, .tooManyRequests))
+        }
+        if isFirst { askLeader(for: stream, by: principal, node, &reads) }
     }
 
+    private mutating func askLeader(
+        for stream: WatchStreamID, by principal: Principal?, _ node: borrowing NodeState,
+        _ reads: inout ReadPath
+    ) {
+        held.roundBegan(on: stream)
+        reads.pending.add(watchOn: stream, by: principal, deadline: node.ownDeadline)
+    }
+
+    /// Returns false if the request must wait, because only possibly stale state denies it.
+    ///
     /// - Parameter isCertain: whether this member's state is no older than the request.
     private mutating func carryOut(
         _ request: WatchRequest, on stream: WatchStreamID, by principal: Principal?,
-        isCertain: Bool, _ node: borrowing NodeState, _ reads: inout ReadPath
-    ) {
+        isCertain: Bool, _ node: borrowing NodeState
+    ) -> Bool {
         switch request {
         case .create(let create):
             do throws(EtcdError) {
                 try node.store.check(create, by: principal)
             } catch {
-                guard !isCertain else { return refuseWatch(on: stream, error) }
-                heldWatchMessages[stream] = [request]
-                return reads.pending.add(watchOn: stream, by: principal, deadline: node.ownDeadline)
+                if isCertain { refuseWatch(on: stream, error) }
+                return isCertain
             }
             _ = hub.create(
                 stream: stream, create, by: principal, store: node.store, into: &outbox.deliveries)
@@ -107,28 +124,29 @@ struct WatchManager: ~Copyable {
         case .progress: hub.progress(stream: stream, into: &outbox.deliveries)
         case .empty: break
         }
+        return true
     }
 
-    /// Goes on with a stream whose first held message asks for a watch that this member's own state denied:
-    /// by now that is as new as the message, unless no leader was found in time. Clients take answers in the
-    /// order of their questions, so what came behind it has waited.
+    /// Continues a held stream. This member's state is now as new as the requests that came before the
+    /// round, unless no leader was found in time. Clients match responses to requests by their order.
     mutating func roundEnded(
         on stream: WatchStreamID, by principal: Principal?, isConfirmed: Bool,
         _ node: borrowing NodeState, _ reads: inout ReadPath
     ) {
         // The stream may have been closed.
-        guard let held = heldWatchMessages.removeValue(forKey: stream) else { return }
-        if isConfirmed {
-            carryOut(held[0], on: stream, by: principal, isCertain: true, node, &reads)
-        } else {
-            refuseWatch(on: stream, .noLeader)
-        }
-        for (index, request) in held.enumerated().dropFirst() {
-            carryOut(request, on: stream, by: principal, isCertain: false, node, &reads)
-            if heldWatchMessages[stream] != nil {
-                heldWatchMessages[stream]! += held[(index + 1)...]
-                return
+        guard let (messages, covered) = held.remove(stream) else { return }
+        for (index, bytes) in messages.enumerated() {
+            guard let request = try? WatchRequest(decoding: bytes[...]) else {
+                preconditionFailure("a request is decoded before it is held")
             }
+            let isCertain: Bool = isConfirmed && index < covered
+            if carryOut(request, on: stream, by: principal, isCertain: isCertain, node) { continue }
+            guard index >= covered else {
+                refuseWatch(on: stream, .noLeader)
+                continue
+            }
+            for rest in messages[index...] { _ = held.append(rest, on: stream, limit: .max) }
+            return askLeader(for: stream, by: principal, node, &reads)
         }
     }
 
@@ -149,7 +167,9 @@ struct WatchManager: ~Copyable {
         if hub.watcherCount == 0 {
             hub.advance(to: node.store.revision)
         } else if node.store.revision > hub.revision {
+            let earlier: Int = outbox.deliveries.count
             hub.publish(changesOf: node.store, into: &outbox.deliveries)
+            node.budget.spend(outbox.deliveries.count - earlier, on: .apply)
             noteWork(&node)
         }
     }
@@ -178,13 +198,14 @@ struct WatchManager: ~Copyable {
     }
 
     mutating func deliver(_ node: inout NodeState) {
-        // Watchers that are behind wait in the history, which costs no memory.
-        if watchersAreBehind, !outbox.isBacklogged, !hub.isBusy {
+        guard watchersAreBehind || !outbox.isEmpty, node.budget.allows(.watches) else { return }
+        if mayCatchUp(node) {
             watchersAreBehind =
                 hub.catchUp(
-                    store: node.store, maxBytes: node.settings.watchCatchUpBytes,
+                    store: node.store, maxBytes: node.budget.share * Work.bytesPerUnit,
                     into: &outbox.deliveries)
                 == .more
+            node.budget.spend(Work.of(keys: hub.scannedChanges), on: .watches)
             if watchersAreBehind { Bound.watchCatchUp.reached() }
         }
         guard !outbox.isEmpty else { return }

@@ -25,6 +25,7 @@ struct WatchOutbox {
             bytes += message.head.count
             node.effects.append(.watchResponse(delivery.stream, message))
         }
+        node.budget.spend(Work.of(items: count, bytes: bytes), on: .watches)
         isBacklogged = !isEmpty
         if isBacklogged { Bound.watchMessages.reached() }
     }

@@ -4,47 +4,43 @@ import RaftCore
 struct PendingWrite {
     /// Whom to answer.
     let request: RequestID
-    /// The entry, as long as it may have to be offered to a leader.
-    private(set) var entry: [UInt8]?
-    /// The term of the leader that was given it; nil while nobody has it.
-    private(set) var sentTerm: Term?
+    /// Nil for a membership change, which is never offered again.
+    let entry: [UInt8]?
+    /// The estimated work of applying it.
+    let work: Int
+    let isBulk: Bool
+    /// The term of the leader that was given it; nil while no leader can commit it.
+    var sentTerm: Term?
+    /// Whether a snapshot was installed since it was sent. Its entry may then have gone by unseen.
+    var mayBeInSnapshot: Bool = false
     /// Whether a leader has refused it.
-    private(set) var wasRefused = false
+    var wasRefused: Bool = false
+    /// Whether it was taken back from a term that ended without a refusal.
+    var wasTakenBack: Bool = false
     /// The peer URLs of a member that is to be added: its answer is about that one.
     var addedURLs: [String]?
 
     /// A write that nobody was given yet.
-    init(request: RequestID, entry: [UInt8]) {
-        self.request = request
-        self.entry = entry
+    init(request: RequestID, entry: [UInt8], work: Int, isBulk: Bool) {
+        (self.request, self.entry, self.work, self.isBulk) = (request, entry, work, isBulk)
     }
 
-    /// A write that this member proposed itself, as the leader of a term.
+    /// A membership change that the leader of a term was given.
     init(request: RequestID, proposedIn term: Term) {
-        self.request = request
+        (self.request, entry, work, isBulk) = (request, nil, 0, false)
         sentTerm = term
     }
 
-    /// The leader of this term was given the write. One that may still refuse it is another member;
-    /// this one keeps the entry for that case.
-    mutating func noteSent(term: Term, keepsEntry: Bool) {
-        if !keepsEntry { entry = nil }
-        sentTerm = term
-    }
-
-    /// The leader that was given it proved that it didn't take it.
-    mutating func noteRefused() {
-        sentTerm = nil
-        wasRefused = true
-    }
+    /// The leader that was given it has proved that it did not take it.
+    mutating func noteRefused() { (sentTerm, mayBeInSnapshot, wasRefused) = (nil, false, true) }
 }
 
 /// Writes by sequence number; a write whose deadline passes is told that its outcome is unknown, or
 /// that there is no leader.
 struct PendingWrites {
     private var calls: WaitingCalls<PendingWrite>
-    /// Bytes of the entries kept here.
-    private(set) var keptBytes = 0
+    /// The work of the small and of the bulk writes among them.
+    private(set) var work: (small: Int, bulk: Int) = (0, 0)
 
     /// Begins at a random number, so that a refusal meant for an earlier life of this member is none
     /// for this one.
@@ -54,28 +50,21 @@ struct PendingWrites {
 
     var nextSequence: UInt64 { calls.nextNumber }
 
-    mutating func add(_ write: PendingWrite, deadline: CallDeadline) {
-        keptBytes += write.entry?.count ?? 0
+    mutating func add(_ write: consuming PendingWrite, deadline: CallDeadline) {
+        charge(write.work, isBulk: write.isBulk)
         _ = calls.add(write, deadline: deadline)
     }
 
     subscript(sequence: UInt64) -> PendingWrite? { calls[sequence] }
 
+    mutating func update(_ sequence: UInt64, _ change: (inout PendingWrite) -> Void) {
+        calls.update(sequence, change)
+    }
+
     mutating func remove(_ sequence: UInt64) -> PendingWrite? {
-        let write = calls.remove(sequence)
-        keptBytes -= write?.entry?.count ?? 0
+        guard let write = calls.remove(sequence) else { return nil }
+        charge(-write.work, isBulk: write.isBulk)
         return write
-    }
-
-    /// The leader of this term was given the write.
-    mutating func noteSent(_ sequence: UInt64, term: Term, keepsEntry: Bool) {
-        if !keepsEntry { keptBytes -= calls[sequence]?.entry?.count ?? 0 }
-        calls.update(sequence) { $0.noteSent(term: term, keepsEntry: keepsEntry) }
-    }
-
-    /// The leader that was given the write refused it.
-    mutating func noteRefused(_ sequence: UInt64) {
-        calls.update(sequence) { $0.noteRefused() }
     }
 
     /// The sequences still pending, ascending.
@@ -87,7 +76,11 @@ struct PendingWrites {
     /// Takes out a write whose deadline has passed.
     mutating func removeExpired(now: Microseconds) -> PendingWrite? {
         guard let write = calls.removeExpired(now: now)?.call else { return nil }
-        keptBytes -= write.entry?.count ?? 0
+        charge(-write.work, isBulk: write.isBulk)
         return write
+    }
+
+    private mutating func charge(_ amount: Int, isBulk: Bool) {
+        if isBulk { work.bulk += amount } else { work.small += amount }
     }
 }

@@ -1,27 +1,25 @@
 import EtcdWire
 import KVCore
 
-/// How values are checked before they are written, where the cluster has rules for them. The shell knows what
-/// a rule means.
+/// What a replica needs to know about validation rules. The shell knows what a rule means, and
+/// validates values off the event loop.
 public struct ValueChecks: Sendable {
-    let fault: @Sendable (_ value: ArraySlice<UInt8>, _ key: ArraySlice<UInt8>) -> EtcdError?
+    let applies: @Sendable (_ key: ArraySlice<UInt8>) -> Bool
     let revision: @Sendable () -> Int64
     let isExtendedRule: @Sendable (_ text: ArraySlice<UInt8>) -> Bool
 
     /// Creates checks.
     ///
     /// - Parameters:
-    ///   - fault: why a value may not be written under a key; nil if it may.
+    ///   - applies: whether the values of a key need validation.
     ///   - revision: the newest rule that this goes by.
     ///   - isExtendedRule: whether a text is a rule that needs cluster version 6.
     public init(
-        fault:
-            @escaping @Sendable (_ value: ArraySlice<UInt8>, _ key: ArraySlice<UInt8>) ->
-            EtcdError?,
+        applies: @escaping @Sendable (_ key: ArraySlice<UInt8>) -> Bool,
         revision: @escaping @Sendable () -> Int64,
         isExtendedRule: @escaping @Sendable (_ text: ArraySlice<UInt8>) -> Bool = { _ in false }
     ) {
-        (self.fault, self.revision, self.isExtendedRule) = (fault, revision, isExtendedRule)
+        (self.applies, self.revision, self.isExtendedRule) = (applies, revision, isExtendedRule)
     }
 
     /// Whether a request stores a rule that needs cluster version 6, in any branch.
@@ -36,26 +34,53 @@ public struct ValueChecks: Sendable {
         return isFound
     }
 
-    /// Why a request may not be carried out; nil if it may. Each put counts, whichever branch runs.
-    public func failure(of request: TxnRequest) -> RequestFailure? {
-        do throws(RequestFailure) {
-            try request.forEachWrite { write throws(RequestFailure) in
-                // A value that stays was checked when it came.
-                guard case .put(let put) = write, !put.ignoreValue else { return }
-                guard let fault = fault(put.value, put.key) else { return }
-                var failure: RequestFailure = RequestFailure(fault)
-                failure.redactedMessage =
-                    "martlet: \(String(decoding: put.key, as: UTF8.self)): validation rejected the value"
-                throw failure
-            }
-            return nil
-        } catch {
-            return error
+    func appliesToValue(of request: TxnRequest) -> Bool {
+        request.newValues.contains { applies($0.key) }
+    }
+}
+
+extension TxnRequest {
+    /// The puts of all branches. A value that stays was validated when it was written.
+    fileprivate var newValues: [PutRequest] {
+        var puts: [PutRequest] = []
+        forEachWrite { write in
+            if case .put(let put) = write, !put.ignoreValue { puts.append(put) }
         }
+        return puts
+    }
+}
+
+extension ClientRequest {
+    /// The puts whose values `ReplicaEffect.validate` asks about.
+    public var newValues: [PutRequest] {
+        let transaction: TxnRequest? =
+            if kind == .put {
+                (try? PutRequest(decoding: body[...])).map { TxnRequest($0) }
+            } else if kind == .txn {
+                try? TxnRequest(decoding: body[...])
+            } else {
+                (try? LeaseTransaction(decoding: body[...]))?.transaction
+            }
+        return transaction?.newValues ?? []
+    }
+
+    /// The request to hand in again once its values have passed the rules of this revision.
+    public func validated(byRules revision: Int64) -> ClientRequest {
+        var request: ClientRequest = self
+        request.extras += EntryExtras(checkedRules: revision).encode()
+        request.isValidated = true
+        return request
     }
 }
 
 extension RequestFailure {
+    /// The failure for a value that breaks its rule. The error may quote the value; logs do not.
+    public init(_ error: EtcdError, rejecting put: PutRequest) {
+        self.init(error)
+        redactedMessage =
+            "martlet: \(String(decoding: put.key, as: UTF8.self)): validation rejected the value"
+    }
+
     /// The request waits briefly for the cluster version before it fails with this.
     static let extendedRule = RequestFailure(
         .notCapable,
@@ -100,6 +125,7 @@ extension ClientRequest {
             principal: isAnonymous
                 ? nil : Principal(name: [UInt8](envelope.user), provenAt: envelope.authRevision),
             extras: extras.encode(), timeoutMicroseconds: nil)
+        isRevalidation = true
     }
 }
 

@@ -3,7 +3,7 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// Writes on their way from a follower to the leader, and the retry of those that it refuses.
+/// Writes on their way to the leader, and the retry of those that provably cannot commit.
 extension WritePath {
     mutating func sendUnsentWrites(_ node: inout NodeState) {
         for sequence in pending.sequences { send(sequence, &node) }
@@ -15,10 +15,10 @@ extension WritePath {
             return
         }
         if node.core.isLeader { Envelope.stamp(&entry, time: node.entryClock.next(now: node.now)) }
-        switch offer(entry, &node) {
-        case .proposed: pending.noteSent(sequence, term: node.core.term, keepsEntry: false)
-        case .forwarded: pending.noteSent(sequence, term: node.core.term, keepsEntry: true)
-        case .refused:
+        switch offer(entry, work: write.work, &node) {
+        case .sent: pending.update(sequence) { [term = node.core.term] in $0.sentTerm = term }
+        case .busy: pending.update(sequence) { $0.wasRefused = true }
+        case .noSpace:
             if let write = pending.remove(sequence) { failFull(write.request, &node) }
         case .mustWait: break
         }
@@ -52,8 +52,8 @@ extension WritePath {
                 frame: PeerCodec.encode(.forward(term: node.core.term, envelopes: entries))))
     }
 
-    /// A follower's writes. They are proposed in the term they were meant for or not at all, so
-    /// that each goes to one leader at most.
+    /// A follower's writes. They are proposed in the term they were meant for or not at all, which
+    /// `retryWrites` relies on.
     mutating func proposeForwarded(
         _ envelopes: consuming [[UInt8]], term: Term, from peer: MemberID, _ node: inout NodeState
     ) {
@@ -76,8 +76,11 @@ extension WritePath {
                 continue
             }
             let isClients = !envelope.isMembersOwn
+            let keys: Int = node.store.keyCount(ofEntry: envelope.kind, envelope.body)
+            let work: Int =
+                isClients ? Work.ofWrite(keys: keys, bytes: envelope.body.count) : 0
             if node.core.isLeader, node.core.term == term, !isClients || !node.log.isShortOfRoom,
-                case .accepted = proposeWrite(entry, &node)
+                case .accepted = proposeWrite(entry, work: work, from: peer, &node)
             {
                 continue
             }
@@ -95,8 +98,9 @@ extension WritePath {
     /// The leader proved that it didn't propose these: they are offered again, to whoever leads then.
     mutating func forwardsRefused(_ refusal: PeerMessage.ForwardRefusal, _ node: inout NodeState) {
         for sequence in refusal.sequences {
-            guard let write = pending[sequence], let sentTerm = write.sentTerm,
-                refusal.reason == nil || refusal.reason?.term == sentTerm
+            // A refusal without a term may be about the offer that was taken back.
+            guard let write = pending[sequence], let sentTerm = write.sentTerm, write.entry != nil,
+                refusal.reason.map({ $0.term == sentTerm }) ?? !write.wasTakenBack
             else { continue }
             if refusal.reason?.hasNoRoom ?? false {
                 pending.remove(sequence).map {
@@ -107,16 +111,39 @@ extension WritePath {
             } else if node.log.isShortOfRoom {
                 // Nobody will take it soon: who has room leads, and this leader refuses.
                 if let write = pending.remove(sequence) { failFull(write.request, &node) }
-            } else if write.entry != nil {
-                pending.noteRefused(sequence)
-            } else if let write = pending.remove(sequence) {
-                node.fail(
-                    write.request, .noLeader,
-                    detail: "the leader didn't take the write, and too many wait here to keep it; "
-                        + "nothing was written")
+            } else {
+                pending.update(sequence) { $0.noteRefused() }
             }
         }
-        if offerAgainAt == .max { offerAgainAt = node.now + Self.offerIntervalMicroseconds }
+        offerAgainSoon(node)
+    }
+
+    /// The first entry of `term` is about to be applied, so all committed entries of earlier terms
+    /// have been. A write that was not among them can never commit, and is offered again.
+    mutating func retryWrites(sentBefore term: Term, _ node: inout NodeState) {
+        for sequence in pending.sequences {
+            guard let write = pending[sequence], let sentTerm = write.sentTerm, sentTerm < term
+            else { continue }
+            if write.entry == nil || write.mayBeInSnapshot {
+                _ = pending.remove(sequence)
+                failUnknown(write, &node)
+            } else {
+                pending.update(sequence) { ($0.sentTerm, $0.wasTakenBack) = (nil, true) }
+                offerAgainAt = node.now
+            }
+        }
+    }
+
+    /// This member has skipped entries, among which any write that was sent may be.
+    mutating func snapshotInstalled(_ node: inout NodeState) {
+        for sequence in pending.sequences {
+            pending.update(sequence) { $0.mayBeInSnapshot = $0.sentTerm != nil }
+        }
+        retryWrites(sentBefore: node.store.appliedTerm, &node)
+    }
+
+    mutating func offerAgainSoon(_ node: borrowing NodeState) {
+        offerAgainAt = min(offerAgainAt, node.now + Self.offerIntervalMicroseconds)
     }
 
     /// Pause between two offers of a write that was refused.

@@ -6,13 +6,14 @@ import RaftCore
 
 /// The write path, in the order in which an admitted put passes through it.
 ///
-/// Invariants: a write is given to at most one leader that has not refused it, and its client gets
-/// exactly one response, which comes from this member's own apply unless it is an error.
+/// Invariants: at most one offer of a write can commit, and its client gets exactly one response,
+/// which comes from this member's own apply unless it is an error.
 struct WritePath {
     /// Writes that wait for their entry to be applied, membership changes included.
     var pending: PendingWrites
     /// Makes space for writes, and slows them down while it cannot.
     var compactor: Compactor
+    var backlog: ApplyBacklog = ApplyBacklog()
     /// When writes that a leader refused are offered again; `.max` while there is none.
     var offerAgainAt: Microseconds = .max
     private let valueChecks: ValueChecks?
@@ -40,7 +41,7 @@ struct WritePath {
             guard !node.store.needsCheck(put) else {
                 return try proposeChecked(.put, body, for: request, writing: TxnRequest(put), &node)
             }
-            propose(.put, body, for: request, &node)
+            propose(.put, body, for: request, keys: 0, &node)
         case .deleteRange:
             let deletion = try parse { () throws(WireError) in
                 try DeleteRangeRequest(decoding: body)
@@ -54,15 +55,13 @@ struct WritePath {
                 try Validation.checkOperations(txn, maximumOperations: limit)
             }
             if txn.isSerializable, node.store.allows(txn, to: request.principal) {
-                node.serve(txn, for: request.id, by: request.principal)
+                node.enqueue(.txn(Shared(txn)), for: request)
             } else if txn.isReadOnly {
-                reads.pending.add(
-                    request.id, .txn(Shared(txn)), by: request.principal,
-                    deadline: node.deadline(of: request))
+                reads.pending.add(request, .txn(Shared(txn)), node)
             } else if node.store.needsCheck(txn) {
                 try proposeChecked(.txn, body, for: request, writing: txn, &node)
             } else {
-                propose(.txn, body, for: request, &node)
+                propose(.txn, body, for: request, keys: node.store.keyCount(of: txn), &node)
             }
         case .compact:
             _ = try parse { () throws(WireError) in try CompactionRequest(decoding: body) }
@@ -92,94 +91,126 @@ struct WritePath {
         propose(.leaseGrant, bytes[...], for: request, &node)
     }
 
-    /// Proposes a request whose values fit their rules; the entry says which rules these were.
+    /// Has the values validated if a rule applies to them. The entry says which rules were in force.
     @inline(never)
     mutating func proposeChecked(
         _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest,
         writing transaction: TxnRequest, _ node: inout NodeState
     ) throws(RequestFailure) {
-        // Who may not write hears that, and nothing of the rules. The shell has checked large values, and says so
-        // in the same way.
-        guard let valueChecks, node.store.allows(transaction, to: request.principal)
+        // A caller without permission causes no validation, and learns nothing about the rules.
+        // Apply checks indirect permissions only after the rules, so a write that it has sent back must
+        // be validated in any case, or it would be sent back for ever.
+        guard !request.isValidated, let valueChecks,
+            request.isRevalidation || node.store.allows(transaction, to: request.principal)
         else { return propose(kind, body, for: request, &node) }
         if !node.store.allowsExtendedRules, valueChecks.storesExtendedRule(transaction) {
             throw .extendedRule
         }
-        guard EntryExtras(decoding: request.extras[...]).checkedRules == 0
-        else { return propose(kind, body, for: request, &node) }
-        if let failure = valueChecks.failure(of: transaction) { throw failure }
+        guard !valueChecks.appliesToValue(of: transaction) else {
+            return node.effects.append(.validate(request))
+        }
         var request = request
         request.extras += EntryExtras(checkedRules: valueChecks.revision()).encode()
         propose(kind, body, for: request, &node)
     }
 
-    // MARK: - 2. Propose, forward, or wait for a leader
+    // MARK: - 2. Propose, forward, or wait
 
+    /// Starts a write, or queues it until its window has room.
+    ///
+    /// - Parameter keys: what it may visit through ranges and leases, if that is known.
     mutating func propose(
-        _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest,
+        _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest, keys: Int? = nil,
         _ node: inout NodeState
     ) {
-        let sequence = pending.nextSequence
-        let entry = node.makeEntry(
-            kind, sequence: sequence, by: request.principal, extras: request.extras, body)
-        var write = PendingWrite(request: request.id, entry: entry)
-        switch offer(entry, &node) {
-        case .proposed: write.noteSent(term: node.core.term, keepsEntry: false)
-        case .forwarded: write.noteSent(term: node.core.term, keepsEntry: canKeep(entry, node))
-        case .refused: return failFull(request.id, &node)
-        case .mustWait:
-            guard canKeep(entry, node) else {
-                node.fail(
-                    request.id, .tooManyRequests,
-                    detail: "too many bytes wait here for a leader; is a majority running?")
-                return
-            }
+        let work: Int = Work.ofWrite(
+            keys: keys ?? node.store.keyCount(ofEntry: kind, body), bytes: body.count)
+        let lane: RequestQueue.Lane = node.isBulk(work) ? .bulkWrites : .smallWrites
+        let deadline: CallDeadline = node.deadline(of: request)
+        if node.queue.isClear(lane, for: request.client), hasRoom(in: lane, node) {
+            return start(kind, body, for: request, work: work, deadline: deadline, &node)
         }
-        pending.add(write, deadline: node.deadline(of: request))
+        node.queue.add(
+            .write(kind, body, request, work: work), to: lane, request: request.id,
+            client: request.client, deadline: deadline)
     }
 
-    /// Whether memory is left for an entry that may have to be offered later.
-    private func canKeep(_ entry: [UInt8], _ node: borrowing NodeState) -> Bool {
-        guard pending.keptBytes + entry.count > node.settings.maxUnsentBytes else { return true }
-        Bound.unsentBytes.reached()
+    /// Whether the window of small or of bulk writes is open.
+    func hasRoom(in lane: RequestQueue.Lane, _ node: borrowing NodeState) -> Bool {
+        let work: Int = lane == .bulkWrites ? pending.work.bulk : pending.work.small
+        if work < node.settings.scheduling.writeWindowWork { return true }
+        Bound.writeWindow.reached()
         return false
+    }
+
+    @inline(__always)
+    mutating func start(
+        _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest, work: Int,
+        deadline: CallDeadline, _ node: inout NodeState
+    ) {
+        let entry = node.makeEntry(
+            kind, sequence: pending.nextSequence, by: request.principal, extras: request.extras,
+            body)
+        var write = PendingWrite(
+            request: request.id, entry: entry, work: work, isBulk: node.isBulk(work))
+        switch offer(entry, work: write.work, &node) {
+        case .sent: write.sentTerm = node.core.term
+        case .busy: write.wasRefused = true
+        case .noSpace: return failFull(write.request, &node)
+        case .mustWait: break
+        }
+        pending.add(write, deadline: deadline)
     }
 
     /// What became of a write that was to leave this member's hands.
     enum Offer {
-        /// It is in this member's log.
-        case proposed
-        /// It is on its way to the leader.
-        case forwarded
-        /// The leader has too many uncommitted entries, or the disk is full.
-        case refused
+        /// It is in this member's log, or on its way to the leader.
+        case sent
+        /// This leader has too many unapplied entries. The write is offered again shortly.
+        case busy
+        /// This member's disk is full.
+        case noSpace
         /// There is no leader that could be given it.
         case mustWait
     }
 
-    /// Gives a write that nobody has seen to the leader, if there is one.
-    mutating func offer(_ entry: [UInt8], _ node: inout NodeState) -> Offer {
+    /// Gives a write that cannot commit so far to the leader, if there is one.
+    mutating func offer(_ entry: [UInt8], work: Int, _ node: inout NodeState) -> Offer {
         if node.core.isLeader {
             // While leadership is being handed over the write waits for who has room.
-            if node.log.isShortOfRoom, !node.core.isTransferring { return .refused }
-            switch proposeWrite(entry, &node) {
-            case .accepted: return .proposed
-            case .full: return .refused
+            if node.log.isShortOfRoom, !node.core.isTransferring { return .noSpace }
+            switch proposeWrite(entry, work: work, from: node.id, &node) {
+            case .accepted: return .sent
+            case .full:
+                offerAgainSoon(node)
+                return .busy
             case .notLeader, .transferring, .configurationBusy, .configurationInvalid:
                 return .mustWait
             }
         }
         // A member that has fallen behind couldn't tell what became of the write.
-        if node.isBehindOnFullDisk { return .refused }
+        if node.isBehindOnFullDisk { return .noSpace }
         guard node.canForward else { return .mustWait }
         node.forwards.append(entry)
-        return .forwarded
+        return .sent
     }
 
-    /// Proposes a client's write on the leader.
-    mutating func proposeWrite(_ entry: [UInt8], _ node: inout NodeState) -> Raft.ProposeResult {
-        guard compactor.admitWrite(byteCount: entry.count, &node) else { return .full }
-        return node.proposeHere(entry)
+    /// Proposes a client's write on the leader, unless apply lags too far in bytes or in work.
+    mutating func proposeWrite(
+        _ entry: [UInt8], work: Int, from origin: MemberID, _ node: inout NodeState
+    ) -> Raft.ProposeResult {
+        let maxBytes: Int = node.settings.maxTailBytes + node.settings.scheduling.maxUnappliedBytes
+        guard node.tail.byteCount <= maxBytes else {
+            Bound.unappliedBytes.reached()
+            return .full
+        }
+        let isBulk: Bool = node.isBulk(work)
+        guard !isBulk || backlog.hasRoom(for: origin, node),
+            compactor.admitWrite(byteCount: entry.count, &node)
+        else { return .full }
+        let result: Raft.ProposeResult = node.proposeHere(entry)
+        if isBulk, case .accepted(let index) = result { backlog.add(work, from: origin, at: index) }
+        return result
     }
 }
 
@@ -187,6 +218,8 @@ struct WritePath {
 
 /// Entries that other components propose join the path here.
 extension NodeState {
+    func isBulk(_ work: Int) -> Bool { work > settings.scheduling.smallRequestWork }
+
     /// An entry of this member's, of the version that all members know. A leader gives it its time, also
     /// if another member has made it.
     mutating func makeEntry(

@@ -1,11 +1,12 @@
 import EtcdWire
+import KVCore
 import RaftCore
 import Testing
 
 @testable import Replica
 
 @Suite("Forwarded writes during a leadership transfer")
-struct ForwardDrainTests {
+struct SuccessionTests {
     /// A transfer has completed, while a write that `follower` forwarded before is still in flight.
     private struct Transfer {
         let cluster: TestCluster
@@ -37,43 +38,53 @@ struct ForwardDrainTests {
         }
     }
 
-    @Test("a late refusal still saves the write")
-    func lateRefusal() throws {
+    @Test("the write is offered again, and its late first offer changes nothing")
+    func lateForward() throws {
         let transfer = try Transfer(seed: 71)
         let cluster = transfer.cluster
-        #expect(cluster.responses[transfer.put] == nil)
+        #expect(cluster.succeeded(transfer.put))
         #expect(cluster.nodes[transfer.former].status!.isDrainingForwards)
         cluster.cut = []
         for frame in transfer.delayed {
             cluster.deliver(.peerFrame(MemberID(transfer.follower + 1), frame), to: transfer.former)
         }
-        cluster.run(microseconds: 10_000)
-        let after = cluster.nodes[transfer.former].status!
-        #expect(!after.isLeader && !after.isDrainingForwards)
-        cluster.run(microseconds: 100_000)
-        #expect(cluster.succeeded(transfer.put))
-        #expect(cluster.nodes[transfer.follower].status!.revision == 2)
+        #expect(!cluster.nodes[transfer.former].status!.isDrainingForwards)
+        cluster.run(microseconds: 200_000)
+        #expect(cluster.nodes.allSatisfy { $0.status!.revision == 2 })
     }
 
-    @Test("without a refusal the outcome is unknown, and neither side waits for long")
-    func noRefusal() throws {
+    @Test("the former leader does not wait long for a follower's last forward")
+    func noMarker() throws {
         let transfer = try Transfer(seed: 72)
         let cluster = transfer.cluster
         #expect(cluster.nodes[transfer.former].status!.isDrainingForwards)
-        cluster.run(microseconds: 2 * cluster.settings.raft.electionTimeoutMicroseconds)
-        let failure = #expect(throws: RequestFailure.self) {
-            try cluster.responses[transfer.put]?.get()
-        }
-        #expect(failure?.error == .timeoutDueToLeaderFailure)
+        cluster.run(microseconds: cluster.settings.raft.electionTimeoutMicroseconds)
         #expect(!cluster.nodes[transfer.former].status!.isDrainingForwards)
-        #expect(cluster.nodes[transfer.follower].status!.revision == 1)
     }
 
-    @Test("a closed connection ends the wait at once")
-    func disconnect() throws {
-        let transfer = try Transfer(seed: 73)
-        transfer.cluster.deliver(
-            .peerDisconnected(MemberID(transfer.former + 1)), to: transfer.follower)
-        #expect(throws: RequestFailure.self) { try transfer.cluster.responses[transfer.put]?.get() }
+    @Test("a late refusal without a term, as the first release sends, does not repeat the write")
+    func refusalWithoutTerm() throws {
+        let cluster = try TestCluster(size: 3, seed: 73)
+        cluster.run(microseconds: 500_000)
+        let former = try #require(cluster.leaderPosition)
+        let (follower, target) = ((former + 1) % 3, (former + 2) % 3)
+        var sequences: [UInt64] = []
+        cluster.tap = { from, to, frame in
+            guard case .forward(_, let entries)? = try? PeerCodec.decode(frame, from: 1, to: 2),
+                let envelope = try? Envelope(decoding: entries.first ?? []), envelope.kind == .put
+            else { return }
+            sequences.append(envelope.origin.sequence)
+            // The follower does not see its second offer commit.
+            if to == target { cluster.cut.insert([target, follower]) }
+        }
+        cluster.cut.insert([follower, former])
+        _ = cluster.put("a", "1", on: follower)
+        cluster.deliver(.transferLeadership(to: MemberID(target + 1)), to: former)
+        cluster.run(microseconds: 30_000)
+        try #require(sequences.count == 2)
+        let refusal = PeerMessage.forwardRefused(.init(sequences: [sequences[0]], reason: nil))
+        cluster.deliver(.peerFrame(MemberID(former + 1), PeerCodec.encode(refusal)), to: follower)
+        cluster.run(microseconds: 200_000)
+        #expect(cluster.nodes[target].status!.revision == 2)
     }
 }

@@ -1,0 +1,51 @@
+import NIOCore
+import Replica
+import Synchronization
+
+/// Lets the event loop withdraw work from a `FairWorker`.
+final class Cancellation: Sendable {
+    private let flag: Atomic<Bool> = Atomic(false)
+
+    var isCancelled: Bool { flag.load(ordering: .relaxed) }
+
+    func cancel() { flag.store(true, ordering: .relaxed) }
+}
+
+/// A thread for work whose cost cannot be bounded on the event loop. Keys take turns, a job at a
+/// time. The queue has no limit of its own: callers charge what waits to the memory budget.
+///
+/// `@unchecked Sendable`: `pendingCount` belongs to the event loop.
+final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
+    private let loop: any EventLoop
+    private let thread: WorkThread<State>
+    private let jobs: Mutex<FairQueue<Key, WorkThread<State>.Work>> = Mutex(FairQueue())
+    private var pendingCount: Int = 0
+
+    init(loop: any EventLoop, makeState: @escaping @Sendable () -> State) {
+        self.loop = loop
+        thread = WorkThread(niceness: Node.bulkNiceness, makeState: makeState)
+    }
+
+    var isIdle: Bool { pendingCount == 0 }
+
+    func close() { thread.close() }
+
+    /// Runs `work` in the key's turn, then `finish` on the event loop: with nil if it was cancelled.
+    func submit<Output: Sendable>(
+        for key: Key, unless cancellation: Cancellation,
+        _ work: @escaping @Sendable (inout State) -> Output, finish: @escaping (Output?) -> Void
+    ) {
+        pendingCount += 1
+        let finish: NIOLoopBound<(Output?) -> Void> = NIOLoopBound(finish, eventLoop: loop)
+        let job: WorkThread<State>.Work = { [self] state in
+            let output: Output? = cancellation.isCancelled ? nil : work(&state)
+            loop.execute {
+                self.pendingCount -= 1
+                finish.value(output)
+            }
+        }
+        jobs.withLock { $0.append(job, for: key) }
+        // The thread runs one job for each submission, but not necessarily this one.
+        thread.submit { [self] state in jobs.withLock { $0.popFirst() }?(&state) }
+    }
+}

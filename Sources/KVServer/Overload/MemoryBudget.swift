@@ -1,0 +1,197 @@
+import Logging
+import NIOCore
+import Replica
+
+/// One budget for all bytes that a member holds for its clients. Belongs to the event loop.
+///
+/// Up to half of it, nobody is limited. Above that the member is *under pressure*, and divides that
+/// half equally among the connections that hold more than a little. One that exceeds its share is not
+/// read from while its requests take the memory, and is not served while its responses do.
+///
+/// When the budget is *full*, large reads and watch catch-up wait as well. Stalled connections are
+/// closed, and requests are rejected from a heavy connection that cannot be paused.
+final class MemoryBudget {
+    /// What has been done to one connection.
+    struct Throttle {
+        var pausesInput: Bool = false
+        var pausesOutput: Bool = false
+        /// It may finish a partial request, although it exceeds its share.
+        var hasPass: Bool = false
+        var isEvicted: Bool = false
+    }
+
+    /// A connection that holds no more than this is never limited.
+    static let lightBytes: Int = 32 << 10
+    /// A connection that holds no more than this has no request rejected.
+    private static let acceptedBytes: Int = 4 << 20
+    /// Connections that may finish their partial requests at the same time while the budget is full.
+    private static let passesWhenFull: Int = 8
+    /// How long a connection may make no progress while the budget is full.
+    static let stallLimit: TimeAmount = .seconds(2)
+    /// The same for one that is not read from.
+    private static let pausedStallLimit: TimeAmount = .seconds(5)
+    static let reviewInterval: TimeAmount = .milliseconds(10)
+
+    let limitBytes: Int
+    @exclusivity(unchecked) private(set) var usedBytes: Int = 0
+    @exclusivity(unchecked) private(set) var isUnderPressure: Bool = false
+    @exclusivity(unchecked) private(set) var isFull: Bool = false
+    /// Connections that were closed to free memory.
+    private(set) var evictionCount: UInt64 = 0
+
+    private let loop: any EventLoop
+    private let logger: Logger
+    private let tellReplica: (ReplicaEvent) -> Void
+    private var accounts: [ClientID: ClientAccount] = [:]
+    private var nextID: ClientID = 1
+    private var shareBytes: Int = .max
+
+    init(
+        limitBytes: Int, loop: any EventLoop, logger: Logger,
+        tellReplica: @escaping (ReplicaEvent) -> Void
+    ) {
+        (self.limitBytes, self.loop, self.logger) = (limitBytes, loop, logger)
+        self.tellReplica = tellReplica
+    }
+
+    var throttledCount: Int {
+        accounts.values.count { $0.throttle.pausesInput || $0.throttle.pausesOutput }
+    }
+
+    func openAccount(for connection: any ClientConnection) -> ClientAccount {
+        let account: ClientAccount = ClientAccount(id: nextID, connection: connection, budget: self)
+        accounts[nextID] = account
+        nextID += 1
+        return account
+    }
+
+    func closed(_ account: ClientAccount) {
+        accounts[account.id] = nil
+        throttle(account)
+    }
+
+    /// Sockets drain without an event for each account, so `usedBytes` may be too high until this.
+    func measureAll() {
+        for account in accounts.values { account.measure() }
+    }
+
+    func isOverdrawn(_ account: ClientAccount) -> Bool {
+        account.heldBytes > max(shareBytes, Self.acceptedBytes) && !account.throttle.pausesInput
+            && !account.throttle.hasPass
+    }
+
+    @inline(__always)
+    func changed(_ account: ClientAccount, by bytes: Int) {
+        usedBytes += bytes
+        if isUnderPressure || usedBytes > limitBytes / 2 { changedUnderPressure(account) }
+    }
+
+    private func changedUnderPressure(_ account: ClientAccount) {
+        if !isUnderPressure {
+            isUnderPressure = true
+            divide()
+            scheduleReview()
+        }
+        // The gap keeps waiting work from being started and stopped for each response.
+        if isFull ? usedBytes < limitBytes - limitBytes / 8 : usedBytes >= limitBytes {
+            isFull.toggle()
+            tellReplica(.memoryFull(isFull))
+        }
+        throttle(account)
+    }
+
+    // MARK: - Shares
+
+    private func divide() {
+        let holders: Int = accounts.values.count { $0.heldBytes > Self.lightBytes }
+        shareBytes = isUnderPressure ? max(Self.lightBytes, limitBytes / 2 / max(1, holders)) : .max
+    }
+
+    private func throttle(_ account: ClientAccount) {
+        let share: Int = account.connection == nil ? .max : shareBytes
+        let pausesOutput: Bool = account.outputBytes > share
+        if pausesOutput != account.throttle.pausesOutput {
+            account.throttle.pausesOutput = pausesOutput
+            tellReplica(pausesOutput ? .clientPaused(account.id) : .clientResumed(account.id))
+        }
+        if account.partialBytes == 0 || account.requestBytes > Self.lightBytes {
+            account.throttle.hasPass = false
+        }
+        // Unsent responses wait for window updates, which must be read.
+        let pausesInput: Bool =
+            account.heldBytes > share && account.inputBytes > Self.lightBytes
+            && account.unsentBytes == 0 && !account.throttle.hasPass
+        if pausesInput != account.throttle.pausesInput {
+            account.throttle.pausesInput = account.connection?.pauseReading(pausesInput) ?? false
+        }
+    }
+
+    // MARK: - Reviews
+
+    private func scheduleReview() {
+        loop.assumeIsolated().scheduleTask(in: Self.reviewInterval) { self.review() }
+    }
+
+    private func review() {
+        measureAll()
+        isUnderPressure = usedBytes > limitBytes / 2
+        divide()
+        grantPasses()
+        let now: NIODeadline = loop.now
+        for account in accounts.values {
+            throttle(account)
+            let isBuffering: Bool =
+                isUnderPressure && account.unsentBytes + account.partialBytes > 0
+            account.stalledSince = isBuffering ? min(account.stalledSince, now) : .distantFuture
+        }
+        if isUnderPressure { scheduleReview() }
+        if isFull { evictStalled(now) }
+    }
+
+    /// A partial request frees no memory until it is complete, so some must be allowed to finish.
+    private func grantPasses() {
+        let waiting: [ClientAccount] = accounts.values.filter {
+            $0.throttle.pausesInput && $0.requestBytes <= Self.lightBytes
+        }
+        guard !waiting.isEmpty else { return }
+        let open: Int = Self.passesWhenFull - accounts.values.count { $0.throttle.hasPass }
+        for account in waiting.sorted(by: { $0.id < $1.id }).prefix(max(isFull ? 0 : 1, open)) {
+            account.throttle.hasPass = true
+            account.stalledSince = .distantFuture
+        }
+    }
+
+    private func evictStalled(_ now: NIODeadline) {
+        let stalled: [ClientAccount] = accounts.values.filter { account in
+            let limit: TimeAmount =
+                account.throttle.pausesInput ? Self.pausedStallLimit : Self.stallLimit
+            return account.heldBytes > Self.lightBytes && account.stalledSince <= now - limit
+        }
+        var excess: Int = usedBytes - limitBytes * 3 / 4
+        var closedCount: Int = 0
+        for account in stalled.sorted(by: { $0.heldBytes > $1.heldBytes }) where excess > 0 {
+            excess -= account.heldBytes
+            guard !account.throttle.isEvicted else { continue }
+            account.throttle.isEvicted = true
+            closedCount += 1
+            account.connection?.close()
+        }
+        guard closedCount > 0 else { return }
+        evictionCount += UInt64(closedCount)
+        logger.warning(
+            """
+            the client memory budget is full: closing stalled connections; find their clients with \
+            `kvctl top`, or raise --client-memory-bytes
+            """, metadata: ["connections": "\(closedCount)", "budget": "\(limitBytes)"])
+    }
+}
+
+extension RequestFailure {
+    /// For a request that is rejected because its connection `isOverdrawn`.
+    static let overdrawn: RequestFailure = RequestFailure(
+        .tooManyRequests,
+        detail: """
+            the client memory budget is full, and this connection holds more than its share; send \
+            fewer requests at a time and read the responses, or raise --client-memory-bytes
+            """)
+}

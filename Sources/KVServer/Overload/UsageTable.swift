@@ -1,0 +1,118 @@
+import EtcdWire
+import NIOCore
+
+/// Counts the load by client address and user, for `kvctl top`. Belongs to the event loop.
+final class UsageTable {
+    struct Traffic {
+        var requests: UInt64 = 0
+        var receivedBytes: UInt64 = 0
+        var sentBytes: UInt64 = 0
+
+        mutating func add(_ other: Traffic) {
+            requests &+= other.requests
+            receivedBytes &+= other.receivedBytes
+            sentBytes &+= other.sentBytes
+        }
+    }
+
+    /// The counters of one user at one address.
+    final class Row {
+        fileprivate let key: Key
+        fileprivate var connections: Int = 0
+        fileprivate var lastUsed: NIODeadline = .distantPast
+        /// Leases that were renewed in this period, and in the one before.
+        fileprivate var leases: (current: Set<Int64>, previous: Set<Int64>) = ([], [])
+        var traffic: Traffic = Traffic()
+
+        fileprivate init(_ key: Key) { self.key = key }
+    }
+
+    fileprivate struct Key: Hashable {
+        var address: String
+        var user: [UInt8]
+    }
+
+    /// Beyond this, the idlest row without connections is replaced, or else clients share one row.
+    static let maxRows: Int = 1_000
+    /// Leases that are counted in one period, in all rows together.
+    private static let maxLeases: Int = 1 << 18
+    private static let leasePeriod: TimeAmount = .seconds(60)
+
+    private let loop: any EventLoop
+    private var rows: [Key: Row] = [:]
+    private let overflow: Row = Row(Key(address: "", user: []))
+    private var leaseCount: Int = 0
+    private var isRotationScheduled: Bool = false
+
+    init(loop: any EventLoop) { self.loop = loop }
+
+    /// The row for one more connection, until `leave`.
+    func join(address: SocketAddress?, user: [UInt8]) -> Row {
+        let row: Row = row(for: Key(address: address?.ipAddress ?? "unknown", user: user))
+        row.connections += 1
+        return row
+    }
+
+    func leave(_ row: Row) {
+        row.connections -= 1
+        row.lastUsed = loop.now
+    }
+
+    private func row(for key: Key) -> Row {
+        if let row = rows[key] { return row }
+        if rows.count >= Self.maxRows {
+            let unused = rows.values.lazy.filter { $0.connections == 0 }
+            guard let idlest = unused.min(by: { $0.lastUsed < $1.lastUsed }) else {
+                return overflow
+            }
+            rows[idlest.key] = nil
+        }
+        let row: Row = Row(key)
+        rows[key] = row
+        return row
+    }
+
+    func noteRenewal(of lease: Int64, in row: Row) {
+        guard leaseCount < Self.maxLeases, row.leases.current.insert(lease).inserted else { return }
+        leaseCount += 1
+        scheduleRotation()
+    }
+
+    private func scheduleRotation() {
+        guard !isRotationScheduled else { return }
+        isRotationScheduled = true
+        loop.assumeIsolated().scheduleTask(in: Self.leasePeriod) { [self] in
+            for row in rows.values + [overflow] { row.leases = ([], row.leases.current) }
+            isRotationScheduled = false
+            if leaseCount > 0 { scheduleRotation() }
+            leaseCount = 0
+        }
+    }
+
+    /// All rows that have had a request or hold a connection.
+    ///
+    /// - Parameter open: what each open connection holds now.
+    func report(
+        open: [(row: Row, watches: Int, memoryBytes: Int)]
+    ) -> [MemberDetails.ClientUsage] {
+        var held: [ObjectIdentifier: (watches: Int, memoryBytes: Int)] = [:]
+        for (row, watches, memoryBytes) in open {
+            held[ObjectIdentifier(row), default: (0, 0)].watches += watches
+            held[ObjectIdentifier(row), default: (0, 0)].memoryBytes += memoryBytes
+        }
+        return (rows.values + [overflow]).filter { $0.traffic.requests > 0 || $0.connections > 0 }
+            .map {
+                row in
+                var usage: MemberDetails.ClientUsage = MemberDetails.ClientUsage(
+                    address: row.key.address, user: String(decoding: row.key.user, as: UTF8.self))
+                usage.connections = UInt64(row.connections)
+                usage.requests = row.traffic.requests
+                usage.receivedBytes = row.traffic.receivedBytes
+                usage.sentBytes = row.traffic.sentBytes
+                usage.watches = UInt64(held[ObjectIdentifier(row)]?.watches ?? 0)
+                usage.leases = UInt64(max(row.leases.current.count, row.leases.previous.count))
+                usage.memoryBytes = UInt64(held[ObjectIdentifier(row)]?.memoryBytes ?? 0)
+                return usage
+            }.sorted { ($0.address, $0.user) < ($1.address, $1.user) }
+    }
+}

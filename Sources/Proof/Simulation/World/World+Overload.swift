@@ -1,0 +1,80 @@
+import EtcdWire
+import RaftCore
+import Replica
+
+/// Greedy clients, memory pressure and hung disks, and what members promise under them.
+extension World {
+    /// Every other session shares one connection, which is the greedy client.
+    static func client(ofSession session: Int) -> ClientID {
+        session % 2 == 0 ? 1 : ClientID(session + 1)
+    }
+
+    func hangDisk() {
+        guard let victim = faults.random.chance(700) ? leadingMember : faults.random.pick(members)
+        else { return }
+        let timeout: Microseconds = scenario.settings.raft.electionTimeoutMicroseconds
+        let duration: Microseconds = faults.random.draw(timeout / 2...8 * timeout)
+        tell("n\(victim.id)'s disk hangs for \(duration / 1_000) ms")
+        victim.diskStallsUntil = min(now + duration, scenario.faultMicroseconds)
+    }
+
+    /// Acts as the server's memory budget: it is used up, or one client does not read.
+    func applyPressure() {
+        guard let member = faults.random.pick(runningMembers), let process = member.process
+        else { return }
+        let session: Int = faults.random.index(clients.sessions.count)
+        let client: ClientID? = faults.random.chance(500) ? nil : Self.client(ofSession: session)
+        if let client {
+            tell("n\(member.id) pauses connection \(client)")
+            process.pausedClients.insert(client)
+            deliver(.clientPaused(client), to: member)
+        } else {
+            tell("n\(member.id)'s memory budget is used up")
+            process.isMemoryFull = true
+            deliver(.memoryFull(true), to: member)
+        }
+        let end: Microseconds = now + faults.random.draw(UInt64(1_000)...4_000_000)
+        queue.schedule(
+            .pressureEnds(member: member.position, boot: member.boot, client: client),
+            at: min(end, scenario.faultMicroseconds))
+    }
+
+    func relieve(_ member: Member, client: ClientID?) {
+        if let client {
+            member.process?.pausedClients.remove(client)
+            deliver(.clientResumed(client), to: member)
+        } else {
+            member.process?.isMemoryFull = false
+            deliver(.memoryFull(false), to: member)
+        }
+    }
+
+    /// No range is read for a paused client, and no large one while the budget is used up.
+    ///
+    /// - Parameter message: nil for a response that is read in steps.
+    func checkMemoryBudget(serving request: RequestID, _ message: [UInt8]?, at member: Member) {
+        // The limit is an estimate that leaves out headers and field tags.
+        let smallBytes: Int = 2 * 64 * scenario.settings.scheduling.smallRequestWork + 100
+        guard let process = member.process, process.isMemoryFull || !process.pausedClients.isEmpty,
+            let call = clients.calls[request], case .range = call.request,
+            process.pausedClients.contains(Self.client(ofSession: call.session))
+                || process.isMemoryFull && message?.count ?? .max > smallBytes
+        else { return }
+        guarded { () throws(Violation) in
+            throw Violation("MemoryBudget", "\(call.summary) is served without memory for it")
+        }
+    }
+
+    /// A change of leaders fails no write before its deadline, unless its member needed a snapshot.
+    func checkFailover(of call: Call, _ error: EtcdError, at member: Member) throws(Violation) {
+        let patience: Microseconds = min(
+            call.timeoutMicroseconds ?? .max, scenario.settings.requestTimeoutMicroseconds)
+        // Half of it is far from the deadline on any clock that does not jump.
+        guard call.isWrite, error == .timeoutDueToLeaderFailure,
+            now < call.invokedAt + patience / 2,
+            !scenario.machine.jumps, !members.contains(where: \.wasSpoiled),
+            member.process?.lastSnapshotReceived ?? .max < call.invokedAt
+        else { return }
+        throw Violation("Failover", "\(call.summary) failed although it could be offered again")
+    }
+}

@@ -1,0 +1,47 @@
+import RaftCore
+
+/// What members tell each other when a live leader's leadership ends.
+///
+/// A leader that steps down without a successor says so, and its followers campaign at once.
+///
+/// Followers of earlier releases offer a forwarded write again only if the former leader refuses it.
+/// So a former leader that is shutting down keeps its connections open, for an election timeout at
+/// most, until each connected peer has sent an empty forward for its term.
+struct Succession {
+    private var current: (leader: MemberID, term: Term)?
+    /// The last term that this member led, and when it stopped.
+    private var own: (term: Term, endedAt: Microseconds)?
+    /// The latest term that each peer has finished forwarding in.
+    private var drainedTerms: [MemberID: Term] = [:]
+
+    /// Whether a peer may still need a refusal from this member.
+    func owesRefusals(_ node: borrowing NodeState) -> Bool {
+        guard let own, node.now < own.endedAt + node.settings.raft.electionTimeoutMicroseconds
+        else { return false }
+        return node.connectedPeers.contains { drainedTerms[$0, default: 0] < own.term }
+    }
+
+    mutating func drained(_ term: Term, by peer: MemberID) { drainedTerms[peer] = term }
+
+    mutating func leaderChanged(to leader: MemberID?, term: Term, _ node: inout NodeState) {
+        if let ended = current, ended.leader == node.id {
+            current = nil
+            own = (ended.term, node.now)
+            if term == ended.term { announceStepDown(in: term, &node) }
+        } else if let ended = current, ended.term < term {
+            current = nil
+            if node.connectedPeers.contains(ended.leader) {
+                let marker: [UInt8] = PeerCodec.encode(.forward(term: ended.term, envelopes: []))
+                node.effects.append(.sendPeer(to: ended.leader, frame: marker))
+            }
+        }
+        if let leader { current = (leader, term) }
+    }
+
+    private func announceStepDown(in term: Term, _ node: inout NodeState) {
+        for peer in node.core.configuration.voters
+        where node.peerProfiles[peer]?.abilities.contains(.hearsStepDown) == true {
+            node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(.steppedDown(term))))
+        }
+    }
+}

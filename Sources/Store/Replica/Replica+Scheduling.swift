@@ -1,0 +1,61 @@
+import EtcdWire
+import RaftCore
+
+/// Continues the work that earlier turns have left, as far as this turn's budget allows.
+extension Replica {
+    /// Returns whether anything was done. Raft's effects must have been carried out.
+    mutating func runDeferredWork() -> Bool {
+        var didWork: Bool = false
+        if isApplyDeferred, node.budget.allows(.apply) {
+            isApplyDeferred = false
+            apply(through: node.core.commitIndex)
+            didWork = true
+        }
+        guard node.queue.count > 0 else { return didWork }
+        for lane in RequestQueue.Lane.allCases {
+            while node.queue.hasTurns(in: lane), hasRoom(in: lane),
+                let (job, deadline) = node.queue.popFirst(in: lane)
+            {
+                didWork = true
+                switch job {
+                case .read(let read): serve(read, in: lane, deadline: deadline)
+                case .write(let kind, let body, let request, let work):
+                    writes.start(kind, body, for: request, work: work, deadline: deadline, &node)
+                }
+            }
+        }
+        return didWork
+    }
+
+    private func hasRoom(in lane: RequestQueue.Lane) -> Bool {
+        switch lane {
+        case .smallReads: node.budget.allows(.smallReads)
+        case .bulkReads, .awaitingMemory: node.budget.allows(.bulkReads)
+        case .smallWrites, .bulkWrites: writes.hasRoom(in: lane, node)
+        }
+    }
+
+    /// Writes need no timer: whatever frees their window is an event.
+    var deferredWorkDeadline: Microseconds {
+        let hasWork: Bool =
+            isApplyDeferred || node.queue.hasTurns(in: .smallReads)
+            || node.queue.hasTurns(in: .bulkReads) || node.queue.hasTurns(in: .awaitingMemory)
+        return hasWork ? min(node.nextTurn, node.queue.nextDeadline) : node.queue.nextDeadline
+    }
+
+    mutating func failExpiredRequests() {
+        while let request = node.queue.removeExpired(now: node.now) {
+            guard node.core.leader != nil else {
+                node.fail(
+                    request, .noLeader, detail: "no leader was found in time; nothing was written")
+                continue
+            }
+            node.fail(
+                request, .tooManyRequests,
+                detail: """
+                    the request waited for its turn until its deadline, and was not executed; send \
+                    fewer at a time and read responses promptly; `kvctl top` shows the load
+                    """)
+        }
+    }
+}

@@ -1,0 +1,24 @@
+import Bounds
+import RaftCore
+
+/// The bulk writes in a leader's log that it has not applied, by the member that they came from.
+///
+/// Members limit their own writes, but forget one at its deadline, and older releases do not limit
+/// them at all. The limit is per member, so that forwarded writes cannot starve.
+struct ApplyBacklog {
+    private var entries: [(index: LogIndex, origin: MemberID, work: Int)] = []
+
+    /// Whether another bulk write of this member may be proposed.
+    mutating func hasRoom(for origin: MemberID, _ node: borrowing NodeState) -> Bool {
+        let applied: LogIndex = node.store.appliedIndex
+        entries.removeFirst(entries.firstIndex { $0.index > applied } ?? entries.count)
+        let work: Int = entries.reduce(0) { $1.origin == origin ? $0 + $1.work : $0 }
+        if work < node.settings.scheduling.writeWindowWork { return true }
+        Bound.applyBacklog.reached()
+        return false
+    }
+
+    mutating func add(_ work: Int, from origin: MemberID, at index: LogIndex) {
+        entries.append((index, origin, work))
+    }
+}

@@ -1,0 +1,95 @@
+import KVCore
+import RaftCore
+
+/// Admitted requests that wait for their turn: reads for the `TurnBudget`, writes for their window.
+///
+/// Each lane serves clients in rotation. A request enters only if it cannot run at once, and leaves
+/// when it runs, when its client cancels it, or at its deadline.
+struct RequestQueue {
+    enum Lane: Int, CaseIterable {
+        case smallReads
+        case bulkReads
+        /// Reads that were found to have a large response while the memory budget was used up.
+        case awaitingMemory
+        case smallWrites
+        case bulkWrites
+    }
+
+    enum Job {
+        case read(PendingRead)
+        case write(EntryKind, ArraySlice<UInt8>, ClientRequest, work: Int)
+    }
+
+    private struct Item {
+        let request: RequestID
+        let job: Job
+    }
+
+    /// Set by the shell while the memory budget is used up. Nothing large is read meanwhile.
+    var isMemoryFull: Bool = false
+    private var items: WaitingCalls<Item> = WaitingCalls(firstNumber: 1)
+    private var numbers: [RequestID: UInt64] = [:]
+    /// Numbers in `items`. Those of requests that have left are skipped when their turn comes.
+    private var lanes: [FairQueue<ClientID, UInt64>] = Lane.allCases.map { _ in FairQueue() }
+    /// Clients that must read their responses before they get more.
+    private var paused: Set<ClientID> = []
+
+    var count: Int { items.count }
+    var nextDeadline: Microseconds { count == 0 ? .max : items.nextDeadline ?? .max }
+
+    /// Whether a request of this client would overtake none, and may use memory.
+    @inline(__always)
+    func isClear(_ lane: Lane, for client: ClientID) -> Bool {
+        (count == 0 || lanes[lane.rawValue].isEmpty) && !isBlocked(lane)
+            && (paused.isEmpty || !paused.contains(client))
+    }
+
+    /// Whether `popFirst` may find a request.
+    func hasTurns(in lane: Lane) -> Bool {
+        count > 0 && !lanes[lane.rawValue].isEmpty && !isBlocked(lane)
+    }
+
+    private func isBlocked(_ lane: Lane) -> Bool { isMemoryFull && lane == .awaitingMemory }
+
+    mutating func add(
+        _ job: Job, to lane: Lane, request: RequestID, client: ClientID, deadline: CallDeadline
+    ) {
+        let number: UInt64 = items.add(Item(request: request, job: job), deadline: deadline)
+        numbers[request] = number
+        lanes[lane.rawValue].append(number, for: client)
+    }
+
+    mutating func popFirst(in lane: Lane) -> (job: Job, deadline: CallDeadline)? {
+        while let number = lanes[lane.rawValue].popFirst(skipping: paused.contains) {
+            guard let (item, deadline) = items.take(number) else { continue }
+            forget(item.request)
+            return (item.job, deadline)
+        }
+        return nil
+    }
+
+    mutating func cancel(_ request: RequestID) {
+        guard count > 0, let number = numbers[request] else { return }
+        _ = items.remove(number)
+        forget(request)
+    }
+
+    mutating func removeExpired(now: Microseconds) -> RequestID? {
+        guard let request = items.removeExpired(now: now)?.call.request else { return nil }
+        forget(request)
+        return request
+    }
+
+    private mutating func forget(_ request: RequestID) {
+        numbers[request] = nil
+        guard count == 0 else { return }
+        for index in lanes.indices { lanes[index] = FairQueue() }
+    }
+
+    mutating func pause(_ client: ClientID) { paused.insert(client) }
+
+    mutating func resume(_ client: ClientID) {
+        paused.remove(client)
+        for index in lanes.indices { lanes[index].resume(client) }
+    }
+}

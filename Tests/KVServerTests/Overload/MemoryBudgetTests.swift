@@ -1,0 +1,157 @@
+import HTTP2
+import Logging
+import NIOCore
+import NIOEmbedded
+import Replica
+import Testing
+
+@testable import KVServer
+
+@Suite("The client memory budget")
+final class MemoryBudgetTests {
+    private static let mebibyte = 1 << 20
+
+    private let loop = EmbeddedEventLoop()
+    private var pausedClients: Set<ClientID> = []
+    private var isFullForReplica = false
+    private lazy var budget = MemoryBudget(
+        limitBytes: 16 * Self.mebibyte, loop: loop, logger: Logger(label: "test")
+    ) { [unowned self] event in
+        switch event {
+        case .clientPaused(let client): pausedClients.insert(client)
+        case .clientResumed(let client): pausedClients.remove(client)
+        case .memoryFull(let isFull): isFullForReplica = isFull
+        default: Issue.record("unexpected event")
+        }
+    }
+
+    private func connect(unsent: Int = 0, partial: Int = 0) -> (BufferingConnection, ClientAccount)
+    {
+        let connection = BufferingConnection()
+        let account = budget.openAccount(for: connection)
+        connection.closed = { account.close() }
+        connection.bufferedBytes = (unsent, partial)
+        account.measure()
+        return (connection, account)
+    }
+
+    private func pass(_ time: TimeAmount) { loop.advanceTime(by: time) }
+
+    @Test("under pressure the heaviest connection is not read from, until its requests end")
+    func requests() {
+        let ((greedy, greedyAccount), (modest, modestAccount)) = (connect(), connect())
+        greedyAccount.chargeRequest(7 * Self.mebibyte)
+        #expect(!greedy.isReadingPaused)
+        greedyAccount.chargeRequest(2 * Self.mebibyte)
+        modestAccount.chargeRequest(100_000)
+        pass(.milliseconds(50))
+        #expect(greedy.isReadingPaused && !modest.isReadingPaused && pausedClients.isEmpty)
+        greedyAccount.chargeRequest(-9 * Self.mebibyte)
+        #expect(!greedy.isReadingPaused)
+        pass(.milliseconds(50))
+        #expect(!budget.isUnderPressure && budget.usedBytes == 100_000)
+    }
+
+    @Test("a client that does not read is not served, but its window updates are read")
+    func responses() {
+        let (connection, account) = connect(unsent: 9 * Self.mebibyte)
+        account.chargeRequest(Self.mebibyte)
+        #expect(pausedClients == [account.id] && !connection.isReadingPaused)
+        pass(.seconds(10))
+        #expect(connection.isOpen && !account.isOverdrawn)
+        account.chargeRequest(7 * Self.mebibyte)
+        #expect(isFullForReplica && account.isOverdrawn)
+        account.chargeRequest(-8 * Self.mebibyte)
+        connection.bufferedBytes = (0, 0)
+        pass(.milliseconds(50))
+        #expect(pausedClients.isEmpty && !isFullForReplica && budget.usedBytes == 0)
+    }
+
+    @Test("a full budget closes the heaviest stalled connections, and none that reads")
+    func eviction() {
+        let (reading, _) = connect(unsent: 7 * Self.mebibyte)
+        let stalled = [6, 2, 2].map { connect(unsent: $0 * Self.mebibyte).0 }
+        #expect(isFullForReplica)
+        for second in 1...3 {
+            if second <= 2 { #expect(stalled.allSatisfy { $0.isOpen }) }
+            reading.bufferedBytes.unsent -= 1_000
+            pass(.seconds(1))
+        }
+        #expect(reading.isOpen && stalled.map(\.isOpen) == [false, true, true])
+        #expect(!isFullForReplica && budget.evictionCount == 1)
+    }
+
+    @Test("uploads that fill the budget together finish a few at a time")
+    func uploads() {
+        var open = (0..<40).map { _ in connect(partial: Self.mebibyte / 2) }
+        for _ in 0..<40 {
+            pass(MemoryBudget.reviewInterval)
+            if budget.isFull { #expect(open.count { !$0.0.isReadingPaused } == 8) }
+            open.removeAll { connection, account in
+                guard !connection.isReadingPaused else { return false }
+                connection.bufferedBytes = (0, 0)
+                account.measure()
+                return true
+            }
+        }
+        #expect(open.isEmpty && budget.evictionCount == 0)
+    }
+
+    @Test("the usage table replaces idle rows, and merges clients beyond its size")
+    func usageTable() throws {
+        let table = UsageTable(loop: loop)
+        let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
+        let rows = (0..<UsageTable.maxRows + 5).map {
+            table.join(address: address, user: Array("u\($0)".utf8))
+        }
+        for lease: Int64 in [1, 2, 1] { table.noteRenewal(of: lease, in: rows[1]) }
+        table.leave(rows[0])
+        _ = table.join(address: address, user: Array("new".utf8))
+        let report = table.report(open: [(rows[1], 3, 10), (rows[1], 4, 20)])
+        #expect(report.count == UsageTable.maxRows + 1)
+        #expect(report.first { $0.address.isEmpty }?.connections == 5)
+        #expect(report.contains { $0.user == "new" } && !report.contains { $0.user == "u0" })
+        let counted = try #require(report.first { $0.user == "u1" })
+        #expect([counted.leases, counted.watches, counted.memoryBytes] == [2, 7, 30])
+        pass(.seconds(120))
+        #expect(table.report(open: []).allSatisfy { $0.leases == 0 })
+    }
+}
+
+/// A connection whose buffers the test sets.
+private final class BufferingConnection: ClientConnection {
+    var bufferedBytes: (unsent: Int, partial: Int) = (0, 0)
+    var isReadingPaused = false
+    var isOpen = true
+    var closed: () -> Void = {}
+
+    func pauseReading(_ isPaused: Bool) -> Bool {
+        isReadingPaused = isPaused
+        return isPaused
+    }
+
+    func close() {
+        isOpen = false
+        closed()
+    }
+
+    var attachment: AnyObject?
+    let certificateName: String? = nil
+    let hasSentAll = true
+    let remoteAddress: SocketAddress? = nil
+    let (lastReadNanoseconds, receivedBytes, sentBytes): (UInt64, UInt64, UInt64) = (0, 0, 0)
+    let isTranscoding = false
+    func unsentBytes(_ stream: StreamID) -> Int { 0 }
+    func tag(of stream: StreamID) -> UInt64? { nil }
+    func setTag(_ stream: StreamID, _ tag: UInt64) {}
+    func sendUnary(_ stream: StreamID, _ message: [UInt8]) {}
+    func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {}
+    func beginMessage(_ stream: StreamID, byteCount: Int) -> Bool { true }
+    func continueMessage(_ stream: StreamID, _ bytes: [UInt8]) -> Bool { true }
+    func sendMessage(_ stream: StreamID, _ message: [UInt8]) -> Bool { true }
+    func finish(_ stream: StreamID, _ status: GRPCStatus, trailers: [(name: String, value: String)])
+    {}
+    func reset(_ stream: StreamID) {}
+    func flush() {}
+    func shutDownGracefully() {}
+}

@@ -1,0 +1,211 @@
+import EtcdWire
+import KVCore
+import RaftCore
+import Testing
+
+@testable import Replica
+
+@Suite("Sharing a member among clients")
+struct SchedulingTests {
+    /// Three members with twenty keys of 500 bytes below `k`.
+    private func started(
+        _ configure: (inout ReplicaSettings) -> Void = { _ in }
+    ) throws -> (TestCluster, leader: Int) {
+        var settings = TestCluster.fastSettings
+        settings.snapshotEntries = .max
+        settings.portions.inlineKeys = 5
+        settings.scheduling.smallRequestWork = 20
+        settings.scheduling.writeWindowWork = 25
+        configure(&settings)
+        let cluster = try TestCluster(size: 3, seed: 1, settings: settings)
+        cluster.run(microseconds: 1_500_000)
+        let leader = try #require(cluster.leaderPosition)
+        for number in 0..<20 {
+            _ = cluster.put("k\(number)", String(repeating: "v", count: 500), on: leader)
+        }
+        cluster.run(microseconds: 500_000)
+        return (cluster, leader)
+    }
+
+    private func list(_ cluster: TestCluster, client: ClientID, on position: Int) -> RequestID {
+        var request = RangeRequest()
+        (request.key, request.rangeEnd) = (Array("k".utf8)[...], Array("l".utf8)[...])
+        request.serializable = true
+        var body: [UInt8] = []
+        request.encode(into: &body)
+        cluster.client = client
+        defer { cluster.client = 0 }
+        return cluster.call(.range, body, on: position)
+    }
+
+    /// A put that is large for the deletion in its other branch, which never runs.
+    private func heavyWrite(
+        _ cluster: TestCluster, timeout: Microseconds? = nil, on position: Int
+    ) -> RequestID {
+        var (put, deletion, txn) = (PutRequest(), DeleteRangeRequest(), TxnRequest())
+        put.key = Array("heavy".utf8)[...]
+        (deletion.key, deletion.rangeEnd) = (Array("k".utf8)[...], Array("l".utf8)[...])
+        (txn.success, txn.failure) = ([.put(put)], [.deleteRange(deletion)])
+        var body: [UInt8] = []
+        txn.encode(into: &body)
+        return cluster.call(.txn, body, timeout: timeout, on: position)
+    }
+
+    @Test("lists are spread over turns, and another client's list does not wait for all of them")
+    func lists() throws {
+        let (cluster, leader) = try started {
+            ($0.scheduling.turnWork, $0.scheduling.turnPauseMicroseconds) = (400, 1_000)
+        }
+        let greedy = (0..<100).map { _ in list(cluster, client: 1, on: leader) }
+        let modest = list(cluster, client: 2, on: leader)
+        #expect(greedy.count { cluster.responses[$0] != nil } == 1)
+        cluster.run(microseconds: 2_500)
+        #expect(cluster.succeeded(modest))
+        #expect(greedy.count { cluster.responses[$0] != nil } < 20)
+        cluster.run(microseconds: 200_000)
+        #expect(greedy.allSatisfy { cluster.succeeded($0) })
+    }
+
+    @Test("many watchers that resume together catch up over many turns")
+    func catchUp() throws {
+        let (cluster, leader) = try started { $0.scheduling.turnWork = 400 }
+        let streams: Range<WatchStreamID> = 1..<51
+        for stream in streams { cluster.watch("k", from: 2, stream: stream, on: leader) }
+        #expect(streams.map { cluster.watchedKeys($0).count }.reduce(0, +) <= 20)
+        cluster.run(microseconds: 100_000)
+        #expect(streams.allSatisfy { cluster.watchedKeys($0).count == 20 })
+    }
+
+    @Test("a paused client waits until it resumes, cancels, or reaches its deadline")
+    func pausedClient() throws {
+        let (cluster, leader) = try started()
+        cluster.deliver(.clientPaused(1), to: leader)
+        let (expiring, other) = (
+            list(cluster, client: 1, on: leader), list(cluster, client: 2, on: leader)
+        )
+        cluster.run(microseconds: 4_000_000)
+        #expect(cluster.responses[expiring] == nil && cluster.succeeded(other))
+        let (cancelled, late) = (
+            list(cluster, client: 1, on: leader), list(cluster, client: 1, on: leader)
+        )
+        cluster.deliver(.cancelled(cancelled), to: leader)
+        cluster.run(microseconds: 1_100_000)
+        #expect(cluster.error(expiring) == .tooManyRequests)
+        cluster.deliver(.clientResumed(1), to: leader)
+        #expect(cluster.succeeded(late) && cluster.responses[cancelled] == nil)
+        #expect(cluster.nodes[leader].status?.queuedRequests == 0)
+    }
+
+    @Test("while memory is full, small reads and writes go on, and large reads and catch-up wait")
+    func memoryFull() throws {
+        let (cluster, leader) = try started()
+        cluster.deliver(.memoryFull(true), to: leader)
+        let large = list(cluster, client: 1, on: leader)
+        let small = [cluster.get("k1", on: leader), cluster.put("a", "b", on: leader)]
+        cluster.watch("k", from: 2, stream: 1, on: leader)
+        cluster.run(microseconds: 500_000)
+        #expect(small.allSatisfy { cluster.succeeded($0) })
+        #expect(cluster.responses[large] == nil && cluster.watchedKeys(1).isEmpty)
+        cluster.deliver(.memoryFull(false), to: leader)
+        #expect(cluster.succeeded(large) && cluster.watchedKeys(1).count == 20)
+    }
+
+    @Test("a small write waits for one bulk write of each member", arguments: [0, 1])
+    func bulkWrites(offset: Int) throws {
+        let (cluster, leader) = try started()
+        cluster.jobMicroseconds = 50_000
+        let heavy = (0..<40).map { _ in heavyWrite(cluster, on: (leader + offset) % 3) }
+        cluster.run(microseconds: 10_000)
+        let put = cluster.put("a", "b", on: leader)
+        cluster.run(microseconds: 100_000)
+        #expect(cluster.succeeded(put))
+        cluster.run(microseconds: 4_800_000)
+        #expect(heavy.allSatisfy { cluster.succeeded($0) })
+    }
+
+    @Test("short deadlines do not get bulk writes past the leader's backlog", arguments: [0, 1])
+    func impatientWrites(offset: Int) throws {
+        let (cluster, leader) = try started()
+        cluster.jobMicroseconds = 3_000_000
+        let first = cluster.nodes[leader].status!.lastIndex
+        for _ in 0..<50 {
+            _ = heavyWrite(cluster, timeout: 10_000, on: (leader + offset) % 3)
+            cluster.run(microseconds: 20_000)
+        }
+        #expect(cluster.nodes[leader].status!.lastIndex - first < 5)
+    }
+
+    @Test("unapplied bytes are bounded, and the writes beyond them wait")
+    func unappliedBytes() throws {
+        let (cluster, leader) = try started {
+            ($0.maxTailBytes, $0.scheduling.maxUnappliedBytes) = (1_000, 2_000)
+            $0.scheduling.writeWindowWork = .max
+        }
+        cluster.jobMicroseconds = 1_000_000
+        _ = heavyWrite(cluster, on: leader)
+        let puts = (0..<30).map { _ in
+            cluster.put("a", String(repeating: "v", count: 500), on: leader)
+        }
+        cluster.run(microseconds: 900_000)
+        let status = cluster.nodes[leader].status!
+        #expect(status.lastIndex - status.appliedIndex < 10)
+        cluster.run(microseconds: 1_500_000)
+        #expect(puts.allSatisfy { cluster.succeeded($0) })
+    }
+
+    @Test("an abandoned lease expires under a standing backlog")
+    func expiry() throws {
+        let (cluster, leader) = try started { $0.scheduling.writeWindowWork = 100 }
+        let lease = try cluster.grant(seconds: 2, on: leader)
+        _ = cluster.put("lock", "held", lease: lease, on: leader)
+        cluster.run(microseconds: 50_000)
+        cluster.watch("lock", stream: 1, on: leader)
+        cluster.jobMicroseconds = 50_000
+        let heavy = (0..<90).map { _ in heavyWrite(cluster, on: leader) }
+        cluster.run(microseconds: 2_400_000)
+        #expect(cluster.watchedKeys(1) == ["lock"])
+        #expect(heavy.contains { cluster.responses[$0] == nil })
+    }
+
+    @Test("a renewal that waits longer than the TTL keeps the lease", arguments: [0, 1])
+    func heldRenewal(offset: Int) throws {
+        let (cluster, leader) = try started()
+        let lease = try cluster.grant(seconds: 2, on: leader)
+        _ = cluster.put("lock", "held", lease: lease, on: leader)
+        cluster.run(microseconds: 50_000)
+        cluster.watch("lock", stream: 1, on: leader)
+        cluster.jobMicroseconds = 4_000_000
+        _ = heavyWrite(cluster, on: leader)
+        cluster.run(microseconds: 500_000)
+        let renewal = cluster.leaseCall(.leaseKeepAlive, lease, on: (leader + offset) % 3)
+        cluster.run(microseconds: 5_000_000)
+        #expect(TestCluster.integer(3, in: try #require(cluster.responses[renewal]).get()) == 2)
+        #expect(cluster.watchedKeys(1).isEmpty)
+        cluster.run(microseconds: 700_000)
+        #expect(cluster.watchedKeys(1) == ["lock"])
+    }
+
+    @Test("a stream that holds too many denied watches is refused, and a modest one is not")
+    func heldWatches() {
+        var held = HeldWatchRequests()
+        let large = [UInt8](repeating: 0, count: 6_000)
+        let taken = (0..<3).map { _ in held.append(large, on: 1, limit: 10_000) }
+        #expect(taken == [true, true, false])
+        let isModestTaken = held.append([1, 2, 3], on: 2, limit: 10_000)
+        #expect(isModestTaken)
+        _ = held.remove(1)
+        let isTakenAgain = held.append(large, on: 2, limit: 10_000)
+        #expect(isTakenAgain)
+    }
+
+    @Test("keys take turns in a fair queue, and a parked key keeps its order")
+    func fairQueue() {
+        var queue = FairQueue<Character, String>()
+        for item in ["a1", "a2", "a3", "b1", "c1", "c2"] { queue.append(item, for: item.first!) }
+        var order: [String] = []
+        while let item = queue.popFirst(skipping: { $0 == "c" }) { order.append(item) }
+        queue.resume("c")
+        while let item = queue.popFirst() { order.append(item) }
+        #expect(order == ["a1", "b1", "a2", "a3", "c1", "c2"])
+    }
+}
