@@ -144,6 +144,26 @@ struct GrayFailureTests {
             zip(pauses, [5, 10, 20, 40, 80]).allSatisfy { ($1...$1 + 2).contains($0) }, "\(pauses)")
     }
 
+    @Test("a follower that is cut off again and again does not blame the preferred leader")
+    func falseSuspicion() throws {
+        let (cluster, preferred) = try started {
+            $0.placement.leaderPriority = $0.identity.memberID == 1 ? 100 : 50
+        }
+        try #require(preferred == 0)
+        for _ in 0..<5 {
+            isolate(1, in: cluster)
+            cluster.run(microseconds: 2 * Self.timeout)
+            cluster.cut = []
+            cluster.run(microseconds: Self.timeout)
+        }
+        isolate(preferred, in: cluster)
+        cluster.run(microseconds: 2 * Self.timeout)
+        try #require(cluster.nodes[1].status?.isLeader == true)
+        cluster.cut = []
+        cluster.run(microseconds: 6 * Self.timeout)
+        #expect(cluster.leaderPosition == preferred)
+    }
+
     @Test(
         "leaders that change faster than a lease runs out do not keep it alive",
         arguments: [false, true])

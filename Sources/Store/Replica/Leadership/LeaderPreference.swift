@@ -18,7 +18,13 @@ struct LeaderPreference {
 
     private struct Backoff {
         let pause: Microseconds
-        let retryAt: Microseconds
+        var retryAt: Microseconds
+    }
+
+    private struct Tenure {
+        let leader: MemberID
+        let term: Term
+        let since: Microseconds
     }
 
     private(set) var nextDeadline: Microseconds = .max
@@ -33,7 +39,10 @@ struct LeaderPreference {
     /// target gets the earlier backoff back if it succeeds.
     private var attempt: (target: MemberID, earlier: Backoff?)?
     /// The other member that this one follows.
-    private var followed: (leader: MemberID, term: Term, since: Microseconds)?
+    private var followed: Tenure?
+    /// The leader that was lost last, and its backoff before that. It has not failed if it turns out to
+    /// lead still: this member was merely cut off.
+    private var lost: (tenure: Tenure, earlier: Backoff?)?
     /// The term that an operator gave this member with MoveLeader.
     private var hold: (term: Term, until: Microseconds) = (0, 0)
 
@@ -64,18 +73,28 @@ struct LeaderPreference {
         healthySince = [:]
         judgeFormerLeader(currentTerm: term, node)
         guard let leader else { return }
-        if leader != node.id { followed = (leader, term, node.now) }
+        if let lost, lost.tenure.term == term {
+            (followed, backoffs[leader]) = (lost.tenure, lost.earlier)
+        } else if leader != node.id {
+            followed = Tenure(leader: leader, term: term, since: node.now)
+        }
         if let attempt, leader == attempt.target { backoffs[leader] = attempt.earlier }
-        attempt = nil
+        (attempt, lost) = (nil, nil)
+        // The pause is over once it leads, but its next failure still doubles it.
+        backoffs[leader]?.retryAt = 0
         peersChanged(&node)
     }
 
     /// A leader has failed if it fell silent, stepped down, or left because it was unfit to lead.
     private mutating func judgeFormerLeader(currentTerm: Term, _ node: borrowing NodeState) {
-        guard let (leader, term, since) = followed.take() else { return }
+        guard let tenure = followed.take() else { return }
+        let leader: MemberID = tenure.leader
+        lost = (tenure, backoffs[leader])
         let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
-        if node.now >= since + Self.provenElectionTimeouts * timeout { backoffs[leader] = nil }
-        if term == currentTerm || node.now >= node.core.lastLeaderContact + timeout
+        if node.now >= tenure.since + Self.provenElectionTimeouts * timeout {
+            backoffs[leader] = nil
+        }
+        if tenure.term == currentTerm || node.now >= node.core.lastLeaderContact + timeout
             || node.placements.canLead(leader, now: node.now) == false
         {
             backOff(from: leader, node)
