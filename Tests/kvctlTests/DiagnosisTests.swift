@@ -104,6 +104,10 @@ struct DiagnosisTests {
         Fault(.disks, "slow", mendedBy: "sudo iotop") {
             $0.answer?.report.syncMicroseconds = 300_000
         },
+        Fault(.disks, "stalled", mendedBy: "sudo dmesg") {
+            $0.answer?.report.isDiskStalled = true
+            $0.answer?.report.syncMicroseconds = 300_000
+        },
         Fault(.disks, "full", mendedBy: "/var/lib/martlet") {
             $0.answer?.report.freeDiskBytes = 1 << 20
         },
@@ -258,5 +262,18 @@ struct DiagnosisTests {
         var cluster = Self.healthy
         cluster.members[0].answer?.report.syncMicroseconds = 2_000_000
         #expect(wrong(cluster)[0].remedies[0].command == "kvctl move-leader 2")
+        cluster.members[1].answer?.report.isDiskStalled = true
+        #expect(wrong(cluster)[0].remedies[0].command == "kvctl move-leader 3")
+    }
+
+    @Test("the memory check names the client memory budget of a member that has one")
+    func clientMemory() {
+        var cluster: ClusterState = Self.healthy
+        for index in 0...1 { cluster.members[index].answer?.report.memoryBudgetBytes = 9_999 }
+        cluster.members[0].answer?.report.clientMemoryLimitBytes = 64_000_000
+        let found: [Finding] = wrong(cluster)
+        #expect(found[0].text.contains("beside the client memory budget of 64 MB, but"))
+        #expect(found[0].remedies[0].condition.contains("lower client-memory-bytes"))
+        #expect(!(found[1].text + found[1].remedies[0].condition).contains("client"))
     }
 }

@@ -93,7 +93,9 @@ extension Diagnosis {
     var disks: [Finding] {
         var wrong: [Finding] = []
         for (member, answer) in present {
-            if let sync = answer.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds {
+            if answer.report.isDiskStalled {
+                wrong.append(stalledDisk(of: member))
+            } else if let sync = answer.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds {
                 wrong.append(slowDisk(of: member, sync))
             }
             let needed = Self.logRoomBytes + UInt64(max(answer.status.dbSize, 0))
@@ -122,6 +124,21 @@ extension Diagnosis {
             "all have room; " + (text ?? "nothing was written lately"))
     }
 
+    /// A leader in this state hands over by itself, so no remedy moves the leadership.
+    private func stalledDisk(of member: MemberState) -> Finding {
+        Finding(
+            check: .disks, verdict: .wrong, member: member.name,
+            text: "its disk has stalled: a log write has been outstanding for an election timeout",
+            remedies: [
+                Remedy(
+                    "sudo dmesg --level=err,warn | tail -n 20", on: member.host,
+                    if: "it shows device and file system errors"),
+                Remedy(
+                    "kvctl member replace \(member.name.shellQuoted)",
+                    if: "the disk does not recover, and the member is stopped"),
+            ])
+    }
+
     private func slowDisk(of member: MemberState, _ sync: UInt64) -> Finding {
         var remedies = [
             Remedy("sudo iotop -obn 3", on: member.host, if: "it shows who else uses the disk")
@@ -129,7 +146,7 @@ extension Diagnosis {
         // Writes wait for the leader's disk and the quickest of the others.
         let successor = present.first { other, answer in
             other.member.id != member.member.id && !other.member.isLearner
-                && answer.readFailure == nil
+                && answer.readFailure == nil && !answer.report.isDiskStalled
                 && answer.report.syncMicroseconds ?? 0 < Self.slowSyncMicroseconds
         }
         if member.isLeader, let successor {
@@ -149,16 +166,24 @@ extension Diagnosis {
                 let budget = answer.report.memoryBudgetBytes,
                 let quota = SpaceReport(answer.status).quotaBytes, quota > budget
             else { return nil }
+            // The member has subtracted this from `budget`. Older releases have no such setting.
+            let clients: String? = answer.report.clientMemoryLimitBytes.map {
+                " beside the client memory budget of \(Printer.size(Int64(clamping: $0)))"
+            }
+            let change: String =
+                "set quota-backend-bytes: \(budget)"
+                + (clients == nil ? "" : " or lower client-memory-bytes,")
             return Finding(
                 check: .memory, verdict: .wrong, member: member.name,
                 text: """
                     its memory limit of \(Printer.size(Int64(clamping: limit))) holds \
-                    \(Printer.size(Int64(clamping: budget))) of data, but the quota is \(Printer.size(quota))
+                    \(Printer.size(Int64(clamping: budget))) of data\(clients ?? ""), \
+                    but the quota is \(Printer.size(quota))
                     """,
                 remedies: [
                     Remedy(
                         "sudoedit /etc/martlet/martlet.yaml", on: member.host,
-                        if: "set quota-backend-bytes: \(budget) and restart, or raise the limit")
+                        if: "\(change) and restart, or raise the limit")
                 ])
         }
         return summary(
