@@ -45,7 +45,7 @@ struct KVCtl: AsyncParsableCommand {
                 subcommands: [
                     EndpointCommand.self, MemberCommand.self, MoveLeaderCommand.self,
                     CompactionCommand.self, AlarmCommand.self, SnapshotCommand.self,
-                    SpaceCommand.self, DoctorCommand.self, VersionCommand.self,
+                    SpaceCommand.self, DoctorCommand.self, TopCommand.self, VersionCommand.self,
                 ]),
             CommandGroup(
                 name: "USERS", subcommands: [UserCommand.self, RoleCommand.self, AuthCommand.self]),
@@ -72,6 +72,7 @@ enum Examples {
           kvctl service list                              list services and their health
           kvctl lock backups/nightly -- ./backup.sh       run a command under a distributed lock
           kvctl doctor                                    diagnose problems and suggest fixes
+          kvctl top                                       show which clients cause the load
 
         kvctl --help lists all commands, flags and exit codes.
 

@@ -3,12 +3,17 @@
 // Each member tells only of itself. The others are asked as well; what they say can be read where
 // their `--cors` lets this page in, and otherwise only that they answer.
 
-import { el, number, size, svg } from './dom.js';
+import { keyText, utf8 } from './bytes.js';
+import { el, number, plural, show, size, svg } from './dom.js';
+import { call, codes } from './gateway.js';
+import { token } from './login.js';
 import { hexadecimal } from './member.js';
+import { mayAdminister } from './permissions.js';
 
 const patienceMilliseconds = 2_000;
 const chartWidth = 240;
 const chartHeight = 48;
+const maxLoadRows = 50;
 
 export const open = (place, address, page) => new ClusterView(place, page);
 
@@ -21,6 +26,7 @@ class ClusterView {
 
   constructor(place, { member }) {
     this.member = member;
+    this.load = new ClientLoad(member);
     this.rows = el('tbody');
     this.charts = el('div', { class: 'charts' });
     this.facts = el('dl', { class: 'facts' });
@@ -30,7 +36,7 @@ class ClusterView {
     place.append(el('h1', {}, 'Cluster'),
       el('div', { class: 'scroll' }, el('table', { class: 'members' }, el('thead', {}, el('tr', {},
         heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)),
-      this.remark, this.facts, this.charts);
+      this.remark, this.facts, this.charts, this.load.node);
     this.heard = () => this.refresh();
     member.addEventListener('change', this.heard);
     this.refresh();
@@ -45,6 +51,7 @@ class ClusterView {
     for (const other of this.member.members) {
       if (other.ID !== this.member.id) this.#ask(other);
     }
+    this.load.refresh();
     this.#show();
   }
 
@@ -55,6 +62,7 @@ class ClusterView {
     const began = performance.now();
     const answer = await ask(url, this.#closed);
     this.#asked.delete(url);
+    this.load.heard(other, answer);
     this.#others.set(other.ID, { ...answer, latency: performance.now() - began });
     this.#show();
   }
@@ -135,13 +143,110 @@ class ClusterView {
   }
 }
 
+/** The table of `kvctl top`: who causes the load on each member that this page can read. */
+class ClientLoad {
+  node = el('section', { class: 'load' });
+  /** By member id: `{status, time, rows}`, or `{problem}`. */
+  #reports = new Map();
+  #isAsking = false;
+  #isDenied = !mayAdminister();
+
+  constructor(member) { this.member = member; }
+
+  async refresh() {
+    if (!this.#isAsking && !this.#isDenied) {
+      this.#isAsking = true;
+      try {
+        this.#record(this.member.id, await call('maintenance/status', { clients: true }));
+      } catch (error) {
+        this.#isDenied = error.code === codes.permissionDenied;
+        this.#reports.set(this.member.id, { problem: error.message });
+      }
+      this.#isAsking = false;
+    }
+    this.#show();
+  }
+
+  /** Takes the answer of another member. The login token is never sent to another origin. */
+  heard(other, { status, isSilent }) {
+    if (status && asksOthersForClients()) this.#record(other.ID, status);
+    else this.#reports.set(other.ID, { problem: isSilent ? 'unreachable' : 'see its own web UI' });
+    this.#show();
+  }
+
+  #record(id, status) {
+    if (status.clientMemoryLimitBytes === undefined) {
+      this.#reports.set(id, { problem: 'does not report its load (an older release or etcd)' });
+      return;
+    }
+    const time = performance.now();
+    const before = this.#reports.get(id);
+    const key = ({ address, user }) => JSON.stringify([address, user]);
+    const previous = new Map(before?.rows?.map((row) => [key(row), row.totals]));
+    const rows = (status.clients ?? []).map((client) => {
+      const totals = [client.requests, client.receivedBytes, client.sentBytes]
+        .map((total) => Number(total ?? 0));
+      // A row that is new, or whose counters have restarted, has counted from zero.
+      const old = previous.get(key(client));
+      const base = old?.every((total, index) => total <= totals[index]) ? old : [0, 0, 0];
+      const rates = before?.rows && time > before.time
+        ? totals.map((total, index) => Math.round(1000 * (total - base[index]) / (time - before.time)))
+        : null;
+      return { ...client, totals, rates };
+    });
+    this.#reports.set(id, { status, time, rows });
+  }
+
+  #show() {
+    const title = el('h2', {}, 'Client load');
+    if (this.#isDenied) {
+      show(this.node, title, el('p', { class: 'quiet' }, 'Only users with the root role can see the client load.'));
+      return;
+    }
+    const reports = this.member.members.map((one) => ({
+      name: one.name || hexadecimal(one.ID),
+      ...(this.#reports.get(one.ID) ?? { problem: one.clientURLs?.length ? '…' : 'not started' }),
+    }));
+    const rows = reports.flatMap(({ name, rows: own = [] }) => own.map((row) => ({ ...row, name })))
+      .sort((one, other) => (other.rates?.[0] ?? 0) - (one.rates?.[0] ?? 0));
+    const heads = ['Member', 'Address', 'User', 'Connections', 'Requests/s', 'In/s', 'Out/s', 'Watches',
+      'Leases', 'Memory'];
+    show(this.node, title,
+      el('dl', { class: 'facts' }, reports.map(({ name, status, problem }) =>
+        el('div', {}, el('dt', {}, name), el('dd', {}, problem ??
+          `${size(status.clientMemoryBytes ?? 0)} of ${size(status.clientMemoryLimitBytes)} client memory`)))),
+      this.#table(heads, rows.slice(0, maxLoadRows).map(loadRow)),
+      rows.length > maxLoadRows && el('p', { class: 'quiet' },
+        `${plural(rows.length - maxLoadRows, 'more row')}; kvctl top lists all.`));
+  }
+
+  #table(heads, rows) {
+    const left = this.scroller?.scrollLeft ?? 0;
+    const scroller = el('div', { class: 'scroll' }, el('table', {},
+      el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))), el('tbody', {}, rows)));
+    this.scroller = scroller;
+    // On a narrow screen, a refresh must not scroll the table back.
+    queueMicrotask(() => { scroller.scrollLeft = left; });
+    return scroller;
+  }
+}
+
+const asksOthersForClients = () => token() === null;
+
+function loadRow({ name, address, user, connections = 0, rates, watches = 0, leases = 0, memoryBytes = 0 }) {
+  const perSecond = rates ? [number(rates[0]), size(rates[1]), size(rates[2])] : ['–', '–', '–'];
+  const figures = [number(connections), ...perSecond, number(watches), number(leases), size(memoryBytes)];
+  return el('tr', {}, el('th', { scope: 'row' }, name), el('td', {}, address || '(others)'),
+    el('td', {}, user ? keyText(utf8(user)) : '–'), figures.map((text) => el('td', { class: 'figure' }, text)));
+}
+
 async function ask(url, closed) {
   const options = { signal: AbortSignal.timeout(patienceMilliseconds) };
   if (!closed.has(url)) {
     try {
       // As plain text a browser sends it without asking the other first.
       const response = await fetch(`${url}/v3/maintenance/status`,
-        { ...options, method: 'POST', body: '{}' });
+        { ...options, method: 'POST', body: JSON.stringify(asksOthersForClients() ? { clients: true } : {}) });
       if (response.ok) return { status: await response.json() };
     } catch {
       // Whether it answers at all is asked next.

@@ -12,6 +12,7 @@ const nothing = new Uint8Array();
 const everything = [prefixSpan(nothing)];
 let readable = everything;
 let writable = everything;
+let isUnrestricted = true;
 
 /** The permissions of the user's roles; null if nothing is restricted. */
 async function readGrants() {
@@ -31,10 +32,13 @@ export async function loadPermissions() {
   const grants = await readGrants().catch(() => null);
   const without = (type) => (grants === null ? everything
     : union(grants.filter(({ permType = 'READ' }) => permType !== type).map(fromRange)));
+  isUnrestricted = grants === null;
   readable = without('WRITE');
   writable = without('READ');
 }
 
+/** Whether the user has the root role, or authentication is disabled. */
+export const mayAdminister = () => isUnrestricted;
 export const mayRead = (span) => covers(readable, span);
 export const mayWrite = (span) => covers(writable, span);
 export const mayWriteSome = (span) => within(writable, span).length > 0;

@@ -127,7 +127,7 @@ struct ClusterExaminer: Sendable {
         }
     }
 
-    private static func isLoginFailure(_ error: KVClientError) -> Bool {
+    static func isLoginFailure(_ error: KVClientError) -> Bool {
         // etcd rejects a missing user and a wrong password as invalid arguments.
         [.refused(.unauthenticated), .refused(.permissionDenied), .refused(.invalidArgument)]
             .contains(error.kind)

@@ -624,6 +624,8 @@ def tells_how_the_cluster_is(page):
     page.until("zones and priorities", lambda: page.text(".members").count("\teast-1\t0\t") == 3)
     page.until("round trips", lambda: page.text(".members").count("\teast-1\t0\t–") == 1)
     assert len(page.all(".charts svg")) == 3
+    page.shows(".load tbody", "127.0.0.1")
+    page.shows(".load .facts", "see its own web UI")
 
 
 def focused(page):
@@ -754,6 +756,26 @@ def asks_who_you_are(page):
     page.click("Log out")
     page.shows("dialog", "Log in to Martlet")
     assert not page.text("#view") and page.driver.execute_script("return sessionStorage.length") == 0
+
+
+def shows_the_load_to_root(page: browser.Page) -> None:
+    """Only with the users root and alice, and after a request of the user <b>bold."""
+    def log_in(name: str) -> None:
+        page.shows("dialog", "Log in to Martlet")
+        page.all("dialog [name=name]")[0].send_keys(name)
+        page.all("dialog [name=password]")[0].send_keys("secret")
+        page.all("dialog button")[0].click()
+
+    page.open("#/cluster")
+    log_in("root")
+    page.shows(".load .facts", "client memory")
+    page.shows(".load tbody", "n0\t127.0.0.1\t<b>bold\t0\t0\t0 B\t0 B")
+    page.shows(".load tbody", "\troot\t")
+    assert not page.all(".load b")
+    page.click("Log out")
+    log_in("alice")
+    page.shows(".load", "Only users with the root role")
+    assert not page.all(".load table")
 
 
 behaviours = [

@@ -112,6 +112,14 @@ with tempfile.TemporaryDirectory() as folder:
     assert terminal.end() == 0, terminal.seen
     assert terminal.seen.endswith("\r\x1b[KSnapshot saved at %s/state\r\n" % folder), terminal.seen
 
+# The load is redrawn on the alternate screen, which is left at the end.
+terminal = Terminal("top", "--interval", "100ms", TERM="xterm")
+terminal.wait_for("REQ/S")
+terminal.type("\x03")
+assert terminal.end() == INTERRUPTED, terminal.seen
+assert terminal.seen.startswith("\x1b[?1049h"), terminal.seen
+assert terminal.seen.endswith("\x1b[?7h\x1b[?25h\x1b[?1049l"), terminal.seen
+
 # A lease that is renewed.
 lease = kvctl("lease", "grant", "60").split()[1]
 terminal = Terminal("lease", "keep-alive", lease)

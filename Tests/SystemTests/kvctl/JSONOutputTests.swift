@@ -151,6 +151,8 @@ private final class Walk {
             "compaction 2", "snapshot save $DIR/snapshot", "snapshot status $DIR/snapshot",
             "snapshot restore $DIR/snapshot --data-dir $DIR/restored")
         try await json("doctor", codes: [0, 1])
+        let load: [String: Any] = try await json("top --interval 100ms --limit 2")
+        #expect((load["members"] as? [Any])?.count == 3 && (load["clients"] as? [Any])?.count == 2)
     }
 
     func members() async throws {
