@@ -140,6 +140,27 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value }} s for a write."
 
+      - alert: MartletDiskStalled
+        expr: martlet_disk_stalled{job=~".*(martlet|etcd).*"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} does not complete writes."
+
+      # A full budget stays above 7/8, or falls to 3/4 each time that connections are closed.
+      - alert: MartletClientMemoryFull
+        expr: |
+          martlet_client_memory_bytes{job=~".*(martlet|etcd).*"}
+          >= 0.75 * martlet_client_memory_limit_bytes{job=~".*(martlet|etcd).*"}
+          or
+          increase(martlet_client_connections_evicted_total{job=~".*(martlet|etcd).*"}[3m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: clients fill the memory budget of {{ $labels.instance }}."
+
       - alert: MartletQuotaNearlyUsed
         expr: |
           100 * etcd_mvcc_db_total_size_in_bytes{job=~".*(martlet|etcd).*"}

@@ -227,6 +227,35 @@ tests:
           - exp_labels: {job: martlet, instance: a, use: peer, severity: critical}
             exp_annotations: {summary: "martlet: the peer certificate of a has less than a day left."}
 
+  - name: a stalled disk, and client memory that is full for long, repeatedly or briefly
+    interval: 1m
+    input_series:
+      - series: martlet_disk_stalled{job="martlet", instance="a"}
+        values: 0 1 0 0 1x10
+      - series: martlet_client_memory_bytes{job="martlet", instance="a"}
+        values: 950x20
+      - series: martlet_client_memory_limit_bytes{job="martlet", instance="a"}
+        values: 1000x20
+      - series: martlet_client_connections_evicted_total{job="martlet", instance="b"}
+        values: 0+5x20
+      - series: martlet_client_connections_evicted_total{job="martlet", instance="c"}
+        values: 0x6 5x13
+    alert_rule_test:
+      - {alertname: MartletDiskStalled, eval_time: 1m}
+      - alertname: MartletDiskStalled
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: martlet, instance: a, severity: critical}
+            exp_annotations: {summary: "martlet: the disk of a does not complete writes."}
+      - {alertname: MartletClientMemoryFull, eval_time: 4m}
+      - alertname: MartletClientMemoryFull
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: martlet, instance: a, severity: warning}
+            exp_annotations: {summary: "martlet: clients fill the memory budget of a."}
+          - exp_labels: {job: martlet, instance: b, severity: warning}
+            exp_annotations: {summary: "martlet: clients fill the memory budget of b."}
+
   - name: a cluster in order
     interval: 1m
     input_series:

@@ -26,6 +26,11 @@ scenario() {
     printed eventually "is healthy"
     printed eventually quorum
 
+    block top >top.block
+    eventually bash -e top.block
+    printed eventually "client memory"
+    printed eventually requests_per_second
+
     block prometheus.yml >scrape.yml
     "$PROMTOOL" check config scrape.yml
     stop tracing collector
