@@ -1,0 +1,240 @@
+import EtcdMessages
+import EtcdWire
+import Foundation
+import HTTP2
+import NIOCore
+import NIOPosix
+import ProcessSupport
+import TestSupport
+import Testing
+
+/// Crowds and silent connections against real processes.
+@Suite("Overload", .serialized)
+struct OverloadTests {
+    private static let smallBudget: [String] = ["--client-memory-bytes", "16777216"]
+    private static let megabyte: [UInt8] = [UInt8](repeating: 7, count: 1_000_000)
+    private static let patience: Duration = .seconds(60)
+
+    private static func lone(
+        _ arguments: [String] = []
+    ) async throws -> (cluster: ProcessCluster, client: RawClient) {
+        let cluster: ProcessCluster = try ProcessCluster(size: 1, extraArguments: arguments)
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        return (cluster, try await connect(cluster.clientPorts[0]))
+    }
+
+    private static func connect(_ port: Int) async throws -> RawClient {
+        try await RawClient.connect(port: port)
+    }
+
+    /// One attempt, with a deadline that a crowd on a busy machine does not reach.
+    @discardableResult
+    private static func call(
+        _ method: RPCMethod, _ message: [UInt8], by client: RawClient
+    ) async throws -> [UInt8] {
+        try await client.connection.unary(
+            GRPCRequest(path: method.path, timeoutNanoseconds: 120_000_000_000), message)
+    }
+
+    private static func list(_ prefix: String) -> [UInt8] {
+        var request: RangeRequest = RangeRequest()
+        request.key = Array(prefix.utf8)[...]
+        request.rangeEnd = RawClient.end(ofPrefix: prefix)
+        var message: [UInt8] = []
+        request.encode(into: &message)
+        return message
+    }
+
+    private static func metric(_ name: String, of cluster: ProcessCluster) throws -> Double {
+        let text: String = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
+        let line: Substring? = text.split(separator: "\n").first { $0.hasPrefix(name + " ") }
+        return try #require(line.flatMap { Double($0.dropFirst(name.count + 1)) }, "\(name)")
+    }
+
+    private static func waitUntilMemoryIsReleased(_ cluster: ProcessCluster) async throws {
+        try await eventually("the client memory is released", limit: patience) {
+            try metric("martlet_client_memory_bytes", of: cluster) < 10_000
+        }
+    }
+
+    @Test("30 simultaneous logins of one user all succeed", .needs(.etcdctl))
+    func logins() async throws {
+        let cluster: ProcessCluster = try await ProcessCluster.withUsers(size: 1)
+        let port: Int = cluster.clientPorts[0]
+        var request: Etcdserverpb_AuthenticateRequest = Etcdserverpb_AuthenticateRequest()
+        (request.name, request.password) = ("alice", "secret")
+        let message: [UInt8] = try request.serializedBytes()
+        try await concurrently(0..<30, width: 30) { _ in
+            let client: RawClient = try await Self.connect(port)
+            let answer: [UInt8] = try await Self.call(.authenticate, message, by: client)
+            #expect(try !Etcdserverpb_AuthenticateResponse(serializedBytes: answer).token.isEmpty)
+            await client.connection.close()
+        }
+        #expect(cluster.isRunning(0))
+    }
+
+    @Test("1,000 simultaneous large lists are all answered")
+    func lists() async throws {
+        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
+        let port: Int = cluster.clientPorts[0]
+        // Together above the size of a range that is read at once.
+        try await concurrently(0..<30, width: 16) { number in
+            try await client.put("list/\(number)", bytes: Array(Self.megabyte.prefix(9_000)))
+        }
+        let size: Int = try await Self.call(.range, Self.list("list/"), by: client).count
+        try #require(size > 30 * 9_000)
+        try await concurrently(0..<20, width: 20) { _ in
+            let reader: RawClient = try await Self.connect(port)
+            try await concurrently(0..<50, width: 50) { _ in
+                let count: Int = try await Self.call(.range, Self.list("list/"), by: reader).count
+                #expect(count == size)
+            }
+            await reader.connection.close()
+        }
+        await client.connection.close()
+        #expect(cluster.isRunning(0))
+    }
+
+    @Test("clients that do not read are closed, and a modest one keeps working", .needs(.curl))
+    func eviction() async throws {
+        let (cluster, modest): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
+        try await modest.put("big/0", bytes: Self.megabyte)
+        // With so small a window, responses stay in the member instead of the kernel's buffers.
+        var limits: HTTP2Limits = HTTP2Limits()
+        limits.streamReceiveWindowBytes = 65_535
+        var stalled: [RawClient] = []
+        var streams: [GRPCClientStream] = []
+        for _ in 0..<40 {
+            let client: RawClient = try await RawClient.connect(
+                port: cluster.clientPorts[0], limits: limits)
+            _ = try await client.status()
+            try await client.connection.channel.setOption(.autoRead, value: false).get()
+            stalled.append(client)
+        }
+        for client in stalled + stalled + stalled {
+            let stream: GRPCClientStream = client.connection.openStream(
+                GRPCRequest(path: RPCMethod.range.path))
+            try await stream.send(Self.list("big/"))
+            stream.finishSending()
+            streams.append(stream)
+        }
+        var round: Int = 0
+        try await eventually("a stalled connection is closed", limit: Self.patience) {
+            round += 1
+            _ = try await modest.put("modest", "\(round)")
+            #expect(try await modest.all(prefix: "modest") == ["modest": "\(round)"])
+            return try Self.metric("martlet_client_connections_evicted_total", of: cluster) > 0
+        }
+        withExtendedLifetime(streams) {}
+        for client in stalled { await client.connection.close() }
+        try await Self.waitUntilMemoryIsReleased(cluster)
+        #expect(try await modest.all(prefix: "big/").count == 1)
+        await modest.connection.close()
+    }
+
+    @Test("100 simultaneous puts of 1 MB all succeed with a budget of 16 MiB", .needs(.curl))
+    func largePuts() async throws {
+        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
+        let port: Int = cluster.clientPorts[0]
+        try await concurrently(0..<100, width: 100) { number in
+            var request: PutRequest = PutRequest()
+            request.key = Array("big/\(number)".utf8)[...]
+            request.value = Self.megabyte[...]
+            var message: [UInt8] = []
+            request.encode(into: &message)
+            let writer: RawClient = try await Self.connect(port)
+            try await Self.call(.put, message, by: writer)
+            await writer.connection.close()
+        }
+        #expect(try await client.count(prefix: "big/") == 100)
+        try await Self.waitUntilMemoryIsReleased(cluster)
+        await client.connection.close()
+    }
+
+    @Test("a second snapshot download waits for the first")
+    func snapshots() async throws {
+        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
+        // More than the windows and buffers hold, so that the first download cannot finish unread.
+        let count: Int = 12
+        for number in 0..<count { try await client.put("big/\(number)", bytes: Self.megabyte) }
+        func download(by client: RawClient) async throws -> GRPCClientStream {
+            let stream: GRPCClientStream = client.connection.openStream(
+                GRPCRequest(path: RPCMethod.snapshot.path, timeoutNanoseconds: 120_000_000_000))
+            try await stream.send([])
+            stream.finishSending()
+            return stream
+        }
+        let other: RawClient = try await Self.connect(cluster.clientPorts[0])
+        let first: GRPCClientStream = try await download(by: client)
+        var sizes: [Int] = [try #require(try await first.receive()).count, 0]
+        let second: GRPCClientStream = try await download(by: other)
+        // Its connection is read in order, so the member has the second request after this.
+        _ = try await other.status()
+        for (index, stream) in [first, second].enumerated() {
+            while let piece = try await stream.receive() { sizes[index] += piece.count }
+        }
+        #expect(sizes.allSatisfy { $0 > count * Self.megabyte.count }, "\(sizes)")
+        for client in [client, other] { await client.connection.close() }
+        #expect(cluster.isRunning(0))
+    }
+
+    @Test("connections that are reset before they are accepted leave no session", .needs(.curl))
+    func earlyResets() async throws {
+        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
+        let process: Int32 = try cluster.processIdentifier(0)
+        let emptySettings: [UInt8] = [0, 0, 0, 4, 0, 0, 0, 0, 0]
+        let greeting: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + emptySettings
+        kill(process, SIGSTOP)
+        for _ in 0..<100 {
+            let channel: any Channel = try await ClientBootstrap(
+                group: MultiThreadedEventLoopGroup.singleton
+            ).connect(host: "127.0.0.1", port: cluster.clientPorts[0]).get()
+            let socket: any SocketOptionProvider = try #require(
+                channel as? any SocketOptionProvider)
+            try await socket.setSoLinger(linger(l_onoff: 1, l_linger: 0)).get()
+            try await channel.writeAndFlush(ByteBuffer(bytes: greeting))
+            try await channel.close()
+        }
+        kill(process, SIGCONT)
+        // The request for the metrics is accepted after all of those.
+        try await eventually("only one connection is left", limit: Self.patience) {
+            try Self.metric("martlet_client_connections", of: cluster) == 1
+        }
+        let details: MemberDetails = try MemberDetails(
+            decoding: try await client.call(.status, MemberDetails.requestWithClients)[...])
+        #expect(details.clients.map(\.connections) == [1])
+        await client.connection.close()
+    }
+
+    @Test("peer connections that are silent behind a proxy are replaced", .needs(.python3))
+    func silentProxy() async throws {
+        let cluster: ProcessCluster = try ProcessCluster(size: 2)
+        let ports: [Int] = try Ports.free(2)
+        let routes: [String] = zip(ports, cluster.peerPorts).map { "\($0)=\($1)" }
+        let proxy: BackgroundCommand = try BackgroundCommand(
+            URL(fileURLWithPath: "/usr/bin/env"),
+            ["python3", "-B", PythonScript.path("silent_proxy.py")] + routes, in: cluster.folder,
+            environment: ["PYTHONPATH": Repository.url("Scripts").path])
+        defer { proxy.send(SIGKILL) }
+        try await eventually("the proxy: \(proxy.errors)") { proxy.output.contains("listening") }
+        let urls: [String] = ports.map { "http://127.0.0.1:\($0)" }
+        for position in 0..<2 {
+            var arguments: [String] = cluster.arguments(position)
+            let flag: Int = try #require(arguments.firstIndex(of: "--initial-cluster"))
+            arguments[flag + 1] = "n0=\(urls[0]),n1=\(urls[1])"
+            try cluster.start(
+                position, arguments + ["--initial-advertise-peer-urls", urls[position]])
+        }
+        try await cluster.waitUntilServing()
+        proxy.send(SIGUSR1)
+        try await eventually("the proxy is silent") { proxy.output.contains("silent") }
+        // Each write needs both members.
+        let client: RawClient = try await Self.connect(cluster.clientPorts[0])
+        try await eventually("writes resume: \(cluster.log(0))", limit: Self.patience) {
+            (try? await client.put("after", "silence")) != nil
+        }
+        #expect((cluster.log(0) + cluster.log(1)).contains("replacing the connection"))
+        await client.connection.close()
+    }
+}
