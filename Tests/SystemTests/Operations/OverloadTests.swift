@@ -137,13 +137,16 @@ struct OverloadTests {
     func largePuts() async throws {
         let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
         let port: Int = cluster.clientPorts[0]
-        try await concurrently(0..<100, width: 100) { number in
+        // Connecting beside the puts could exceed the harness's connect timeout.
+        var writers: [RawClient] = []
+        for _ in 0..<100 { writers.append(try await Self.connect(port)) }
+        try await concurrently(0..<100, width: 100) { [writers] number in
             var request: PutRequest = PutRequest()
             request.key = Array("big/\(number)".utf8)[...]
             request.value = Self.megabyte[...]
             var message: [UInt8] = []
             request.encode(into: &message)
-            let writer: RawClient = try await Self.connect(port)
+            let writer: RawClient = writers[number]
             try await Self.call(.put, message, by: writer)
             await writer.connection.close()
         }
@@ -157,7 +160,11 @@ struct OverloadTests {
         let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
         // More than the windows and buffers hold, so that the first download cannot finish unread.
         let count: Int = 12
-        for number in 0..<count { try await client.put("big/\(number)", bytes: Self.megabyte) }
+        // Snapshots are compressed.
+        let noise: [UInt8] = (0..<Self.megabyte.count / 8).flatMap { _ in
+            withUnsafeBytes(of: UInt64.random(in: 0...UInt64.max)) { [UInt8]($0) }
+        }
+        for number in 0..<count { try await client.put("big/\(number)", bytes: noise) }
         func download(by client: RawClient) async throws -> GRPCClientStream {
             let stream: GRPCClientStream = client.connection.openStream(
                 GRPCRequest(path: RPCMethod.snapshot.path, timeoutNanoseconds: 120_000_000_000))

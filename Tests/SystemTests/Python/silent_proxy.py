@@ -21,6 +21,8 @@ async def serve(routes: list[list[str]]) -> None:
         print("silent", flush=True)
 
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, silence)
+    # The thread that started this process may have blocked the signal.
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGUSR1])
     print("listening", flush=True)
     await asyncio.Event().wait()
 
