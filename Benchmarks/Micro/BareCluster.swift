@@ -97,6 +97,8 @@ final class BareCluster {
         while next < inbox.count {
             let (member, event) = inbox[next]
             next += 1
+            // Each event is a turn of its own, with a new work budget.
+            now += 1
             members[member].replica.handle(event, now: now, into: &effects)
             for effect in effects { carryOut(effect, of: member) }
             effects.removeAll(keepingCapacity: true)

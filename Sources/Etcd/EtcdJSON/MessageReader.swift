@@ -12,8 +12,9 @@ extension MessageName {
         var choice: String?
         try reader.readObject { reader, name throws(JSONReader.Fault) in
             guard let place = shape.index(named: name) else {
-                // Some clients cannot encode an empty object and add a filler field.
-                if shape.fields.isEmpty { return try reader.skipValue() }
+                // Some clients cannot encode an empty object and add a filler field. Numbers from 1,000
+                // on are Martlet's additions to a message that is empty in etcd.
+                if shape.fields.allSatisfy({ $0.number >= 1_000 }) { return try reader.skipValue() }
                 throw reader.fault("\(shape.name) has no such field")
             }
             let field = shape.fields[place]

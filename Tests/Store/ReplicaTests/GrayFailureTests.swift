@@ -150,15 +150,15 @@ struct GrayFailureTests {
             $0.placement.leaderPriority = $0.identity.memberID == 1 ? 100 : 50
         }
         try #require(preferred == 0)
-        for _ in 0..<5 {
-            isolate(1, in: cluster)
+        for round in 0..<10 {
+            isolate(1 + round % 2, in: cluster)
             cluster.run(microseconds: 2 * Self.timeout)
             cluster.cut = []
             cluster.run(microseconds: Self.timeout)
         }
         isolate(preferred, in: cluster)
         cluster.run(microseconds: 2 * Self.timeout)
-        try #require(cluster.nodes[1].status?.isLeader == true)
+        try #require([1, 2].contains(cluster.leaderPosition))
         cluster.cut = []
         cluster.run(microseconds: 6 * Self.timeout)
         #expect(cluster.leaderPosition == preferred)
