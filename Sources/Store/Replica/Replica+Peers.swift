@@ -60,6 +60,7 @@ extension Replica {
         preference.peerConnected(peer, &node)
         guard peer == node.core.leader else { return }
         reads.pending.restart()
+        writes.pending.releaseWindowsOfSent()
         writes.sendUnsentWrites(&node)
         leases.resendPending(&node, &reads)
         announcer.announceIfNeeded(&node)

@@ -135,6 +135,22 @@ struct SchedulingTests {
         #expect(cluster.nodes[leader].status!.lastIndex - first < 5)
     }
 
+    @Test("forwards that were lost with their connection do not hold the window")
+    func lostForwards() throws {
+        let (cluster, leader) = try started { $0.scheduling.writeWindowWork = 1 }
+        let follower = (leader + 1) % 3
+        cluster.cut = [[follower, leader]]
+        let (lost, queued) = (
+            cluster.put("a", "1", on: follower), cluster.put("b", "2", on: follower)
+        )
+        cluster.cut = []
+        cluster.run(microseconds: 100_000)
+        #expect(cluster.responses[queued] == nil)
+        cluster.deliver(.peerConnected(MemberID(leader + 1)), to: follower)
+        cluster.run(microseconds: 100_000)
+        #expect(cluster.succeeded(queued) && cluster.responses[lost] == nil)
+    }
+
     @Test("unapplied bytes are bounded, and the writes beyond them wait")
     func unappliedBytes() throws {
         let (cluster, leader) = try started {

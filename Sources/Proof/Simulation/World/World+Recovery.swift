@@ -88,7 +88,7 @@ extension World {
         recovery = RecoveryWatch(
             start: now,
             deadline: now + span + slack + 200_000 + catchUpMicroseconds + verdictMicroseconds
-                + firstWriteMicroseconds)
+                + max(firstWriteMicroseconds, lostForwardMicroseconds))
         tell("the world is healed for \(healed.map { "n\($0 + 1)" }); the rest stays broken")
         network.healAll()
         network.calmDown()
@@ -116,6 +116,17 @@ extension World {
             return status.revision == 1 && status.rulesVersion == ClusterRules.firstVersion
         }
         return isNew ? scenario.settings.requestTimeoutMicroseconds / 2 : 0
+    }
+
+    /// A forward that a link has lost without breaking, which TCP never does, holds its share of the write
+    /// window until its deadline. In a tiny window, that is all of it.
+    private var lostForwardMicroseconds: Microseconds {
+        let isTiny: Bool =
+            scenario.settings.scheduling.writeWindowWork < SchedulingSettings().writeWindowWork
+        let isWaiting: Bool = clients.calls.values.contains {
+            $0.isWrite && healed.contains($0.member)
+        }
+        return isTiny && isWaiting ? scenario.settings.requestTimeoutMicroseconds : 0
     }
 
     /// What it takes until all know who is wrong, where nobody serves until then.

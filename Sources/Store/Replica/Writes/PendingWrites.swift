@@ -9,6 +9,7 @@ struct PendingWrite {
     /// The estimated work of applying it.
     let work: Int
     let isBulk: Bool
+    fileprivate var holdsWindow: Bool = true
     /// The term of the leader that was given it; nil while no leader can commit it.
     var sentTerm: Term?
     /// Whether a snapshot was installed since it was sent. Its entry may then have gone by unseen.
@@ -63,7 +64,7 @@ struct PendingWrites {
 
     mutating func remove(_ sequence: UInt64) -> PendingWrite? {
         guard let write = calls.remove(sequence) else { return nil }
-        charge(-write.work, isBulk: write.isBulk)
+        if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
     }
 
@@ -76,8 +77,19 @@ struct PendingWrites {
     /// Takes out a write whose deadline has passed.
     mutating func removeExpired(now: Microseconds) -> PendingWrite? {
         guard let write = calls.removeExpired(now: now)?.call else { return nil }
-        charge(-write.work, isBulk: write.isBulk)
+        if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
+    }
+
+    /// The writes that were sent may never be seen again, so others must not wait for their deadlines.
+    mutating func releaseWindowsOfSent() {
+        for sequence in sequences {
+            guard let write = calls[sequence], write.sentTerm != nil, write.holdsWindow else {
+                continue
+            }
+            charge(-write.work, isBulk: write.isBulk)
+            calls.update(sequence) { $0.holdsWindow = false }
+        }
     }
 
     private mutating func charge(_ amount: Int, isBulk: Bool) {

@@ -139,6 +139,7 @@ extension WritePath {
         for sequence in pending.sequences {
             pending.update(sequence) { $0.mayBeInSnapshot = $0.sentTerm != nil }
         }
+        pending.releaseWindowsOfSent()
         retryWrites(sentBefore: node.store.appliedTerm, &node)
     }
 
