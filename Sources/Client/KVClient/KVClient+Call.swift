@@ -16,6 +16,7 @@ extension KVClient {
         let message: [UInt8] = Self.encode(request)
         let deadline = ContinuousClock.now + (timeout ?? configuration.commandTimeout)
         var backoff = Backoff()
+        var earlierFailure: KVClientError?
         while true {
             let first = await pool.preferred
             let order =
@@ -49,12 +50,20 @@ extension KVClient {
                 }
             }
             if Task.isCancelled { throw .cancelledByCaller }
-            let failure = lastError ?? timedOut(effect)
+            var failure = lastError ?? timedOut(effect)
+            // A retry that ran out of time says less than the refusal before it.
+            if failure.kind == .timedOut, let earlierFailure { failure = earlierFailure }
+            earlierFailure = failure
             let pause = backoff.next()
-            guard isReachable, ContinuousClock.now + pause < deadline else { throw failure }
+            guard isReachable, ContinuousClock.now + pause + Self.shortestRetry < deadline else {
+                throw failure
+            }
             try? await Task.sleep(for: pause)
         }
     }
+
+    /// With less time left, a retry would turn a write's known failure into an unknown outcome.
+    private static let shortestRetry: Duration = .milliseconds(50)
 
     private func timedOut(_ effect: CallEffect) -> KVClientError {
         KVClientError(

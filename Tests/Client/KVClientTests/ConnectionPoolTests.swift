@@ -13,6 +13,8 @@ final class TestServer: Sendable {
         let revision: Int64
         let connectionCount: TestServer.Counter
         var open: [ObjectIdentifier: GRPCServerConnection] = [:]
+        var finalStatus: GRPCStatus?
+        var isSilent = false
 
         init(revision: Int64, connectionCount: TestServer.Counter) {
             self.revision = revision
@@ -36,6 +38,11 @@ final class TestServer: Sendable {
             _ stream: StreamID, tag: UInt64, _ message: [UInt8], isLast: Bool,
             on connection: GRPCServerConnection
         ) {
+            if isSilent { return }
+            if let finalStatus {
+                isSilent = true
+                return connection.finish(stream, finalStatus)
+            }
             var response = Etcd.RangeResponse()
             response.header.revision = revision
             connection.sendUnary(stream, KVClient.encode(response))
@@ -89,6 +96,11 @@ final class TestServer: Sendable {
         try await loop.submit { [service] in
             for connection in service.value.open.values { connection.close() }
         }.get()
+    }
+
+    /// Fails the next request, and responds to none after it.
+    func fallSilent(after status: GRPCStatus) async throws {
+        try await loop.submit { [service] in service.value.finalStatus = status }.get()
     }
 
     func stop() async throws {
@@ -152,6 +164,18 @@ struct ConnectionPoolTests {
         try await server.dropConnections()
         #expect(try await revision(client) == 1)
         #expect(server.connectionCount == 2)
+        await client.shutdown()
+        try await server.stop()
+    }
+
+    @Test("a retry that times out does not hide the rejection before it")
+    func rejectionBeforeTimeout() async throws {
+        let server = try await TestServer(revision: 1)
+        let client = try client(server)
+        #expect(try await revision(client) == 1)
+        try await server.fallSilent(after: GRPCStatus(.unavailable, "fenced"))
+        let error = await #expect(throws: KVClientError.self) { try await revision(client) }
+        #expect(error?.kind == .refused(.unavailable) && error?.cause == "fenced")
         await client.shutdown()
         try await server.stop()
     }
