@@ -13,8 +13,8 @@ struct SlowWatcherTests {
     private static let valueBytesInCrowd = 50_000
     /// Far below the 250 MB of events, far above what the allocator does by itself.
     private static let allowedBytes = 64 << 20
-    /// What many stalled streams may cost together; their own bounds add up to twice as much.
-    private static let allowedBytesInCrowd = 150 << 20
+    /// The client memory budget beside many stalled streams, whose own bounds add up to 300 MiB.
+    private static let allowedBytesInCrowd = 128 << 20
 
     /// Each value says in its first bytes which one it is.
     private static func value(_ number: Int) -> [UInt8] {
@@ -28,8 +28,8 @@ struct SlowWatcherTests {
         }
     }
 
-    private static func lone() async throws -> (ProcessCluster, RawClient) {
-        let cluster = try ProcessCluster(size: 1)
+    private static func lone(_ arguments: String...) async throws -> (ProcessCluster, RawClient) {
+        let cluster = try ProcessCluster(size: 1, extraArguments: arguments)
         try cluster.startAll()
         try await cluster.waitUntilServing()
         return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
@@ -100,7 +100,8 @@ struct SlowWatcherTests {
 
     @Test("hold little when they are many, and lose nothing")
     func crowd() async throws {
-        let (cluster, client) = try await Self.lone()
+        let (cluster, client) = try await Self.lone(
+            "--client-memory-bytes=\(Self.allowedBytesInCrowd)")
         var connections: [RawClient] = []
         var streams: [GRPCClientStream] = []
         for _ in 0..<3 {

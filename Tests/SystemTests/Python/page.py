@@ -774,6 +774,8 @@ def shows_the_load_to_root(page: browser.Page) -> None:
     assert not page.all(".load b")
     page.click("Log out")
     log_in("alice")
+    page.shows("#user", "alice")
+    page.open("#/cluster")
     page.shows(".load", "Only users with the root role")
     assert not page.all(".load table")
 
