@@ -15,6 +15,7 @@ final class ClientListener {
     private let openFiles: OpenFiles
     private let security: ListenerSecurity?
     private let limits: HTTP2Limits
+    private let rotation: ReadRotation = ReadRotation()
     private let logger: Logger
     private var servers: [SocketListener] = []
 
@@ -66,7 +67,7 @@ final class ClientListener {
     /// - Throws: what `SocketListener` throws of the first that can't be bound.
     func listen(on endpoints: [Endpoint]) throws {
         let (service, router, limits, logger) = (service, router, limits, logger)
-        let connections = connections
+        let (connections, rotation) = (connections, rotation)
         servers = try SocketListener.all(
             of: endpoints, backlog: 1_024, openFiles: openFiles, security: security, loop: loop,
             logger: logger
@@ -77,7 +78,7 @@ final class ClientListener {
                     http2: { channel in
                         let http = connections.streamServer(router, on: channel, logger: logger)
                         let handler = GRPCServerHandler(
-                            service: service, limits: limits, plainHTTP: http)
+                            service: service, limits: limits, rotation: rotation, plainHTTP: http)
                         // gRPC clients connect ahead of their first call, which may never come.
                         // From the preface on, `IdleConnections` checks that they are alive.
                         deadline.isMet = { [weak handler] in handler?.hasReceivedPreface == true }

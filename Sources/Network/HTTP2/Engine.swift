@@ -115,8 +115,8 @@ package struct Engine<Parsed>: ~Copyable {
     static var lifePing: UInt64 { 0x6d61_7274_6c65_7401 }
     /// Frames are not made larger than this, so that streams take turns.
     static var largestFrameSent: Int { 65_536 }
-    /// An idle connection keeps no larger buffer than this.
-    static var keptOutboundBytes: Int { 32_768 }
+    /// An idle connection keeps no larger buffer than this. No memory budget counts it.
+    static var keptOutboundBytes: Int { 8_192 }
 
     init(
         role: Role, limits: HTTP2Limits,

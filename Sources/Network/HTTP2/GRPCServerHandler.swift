@@ -18,16 +18,21 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     private var isStarted = false
     private var isDispatching = false
     private var holdsRead = false
+    private let rotation: ReadRotation?
+    @exclusivity(unchecked) private var messagesInRead: Int = 0
+    @exclusivity(unchecked) private var awaitsTurn: Bool = false
 
     /// A handler for one connection; the service may be shared within the event loop.
     ///
+    /// - Parameter rotation: shared within the event loop. Nil reads whatever arrives.
     /// - Parameter plainHTTP: adds handlers to the channel of a request that is not gRPC. They
     ///   receive `HTTPServerRequestPart` and send `HTTPServerResponsePart`. Nil rejects such requests.
     public init(
-        service: Service, limits: HTTP2Limits = HTTP2Limits(),
+        service: Service, limits: HTTP2Limits = HTTP2Limits(), rotation: ReadRotation? = nil,
         plainHTTP: ((any Channel) throws -> Void)? = nil
     ) {
         self.service = service
+        self.rotation = rotation
         let connection = GRPCServerConnection(limits: limits, acceptsPlainHTTP: plainHTTP != nil)
         self.connection = connection
         plain = plainHTTP.map { PlainHTTPStreams(on: connection, configure: $0) }
@@ -141,11 +146,22 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         service.readBatchComplete(on: connection)
         connection.flush()
         plain?.closeFinished()
+        if let rotation, messagesInRead >= rotation.floodMessages { awaitTurn(in: rotation) }
+        messagesInRead = 0
+    }
+
+    private func awaitTurn(in rotation: ReadRotation) {
+        guard let loop = connection.channel?.eventLoop else { return }
+        awaitsTurn = true
+        rotation.join(on: loop) {
+            self.awaitsTurn = false
+            self.connection.resumeReading?()
+        }
     }
 
     /// Whether to read on; if not, `read` is called on the pipeline later.
     package func asksForBytes() -> Bool {
-        holdsRead = !connection.core.engine.isWritable || connection.isReadingPaused
+        holdsRead = !connection.core.engine.isWritable || connection.isReadingPaused || awaitsTurn
         return !holdsRead
     }
 
@@ -174,6 +190,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
                     service.requestEnded(id, tag: tag, on: connection)
                 }
             case .message(let id, let tag, let message, let isLast):
+                messagesInRead &+= 1
                 service.messageReceived(id, tag: tag, message, isLast: isLast, on: connection)
             case .ended(let id, let tag):
                 service.requestEnded(id, tag: tag, on: connection)

@@ -160,6 +160,27 @@ struct ServerHandlerTests {
         #expect(connection.openStreamCount == 0)
     }
 
+    @Test("flooding connections are read one per turn, and others at once")
+    func readRotation() throws {
+        let (loop, rotation) = (EmbeddedEventLoop(), ReadRotation(floodMessages: 2))
+        let counters = [ReadCounter(), ReadCounter(), ReadCounter()]
+        for (counter, frames) in zip(
+            counters, [request(1) + request(3), request(1) + request(3), request(1)])
+        {
+            let channel = EmbeddedChannel(loop: loop)
+            try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+            try channel.pipeline.syncOperations.addHandlers(
+                counter, GRPCServerHandler(service: service, rotation: rotation))
+            try handshake(channel)
+            try read(channel, frames)
+            channel.pipeline.read()
+        }
+        for expected in [[0, 0, 1], [1, 0, 1], [1, 1, 1]] {
+            #expect(counters.map(\.reads) == expected)
+            loop.advanceTime(by: .nanoseconds(1))
+        }
+    }
+
     @Test("nothing is read while the socket takes nothing, and it goes on behind that")
     func readBackPressure() throws {
         let counter = ReadCounter()
