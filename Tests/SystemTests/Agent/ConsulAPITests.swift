@@ -23,6 +23,6 @@ struct ConsulAPITests {
 
     @Test(
         "clients cannot take the descriptors that checks need",
-        arguments: ["soft_limit", "hard_limit", "new_checks"])
+        arguments: ["soft_limit", "hard_limit", "new_checks", "shutdown"])
     func descriptors(scenario: String) throws { try check("agent_descriptors.py", scenario) }
 }

@@ -108,13 +108,25 @@ def new_checks(martlet: Martlet) -> None:
     assert "to make room for health checks" in log and "can't be started" not in log
 
 
+def shutdown(martlet: Martlet) -> None:
+    """SIGTERM arrives while the listeners hold connections that they have not handed out."""
+    dns = martlet.ports.pop()
+    for _ in range(3):
+        api = start(martlet, "-n", "--dns", f"{HOST}:{dns}")
+        with contextlib.ExitStack() as stack:
+            block(stack, api, LIMIT + 100)
+            for _ in range(50):
+                connect(stack, dns)
+        martlet.stop("a")
+
+
 def main(scenario: str, programs: str, *ports: str) -> None:
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4 * LIMIT), hard))
     with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:
         try:
             martlet.start_store()
-            {run.__name__: run for run in (soft_limit, hard_limit, new_checks)}[scenario](martlet)
+            {run.__name__: run for run in (soft_limit, hard_limit, new_checks, shutdown)}[scenario](martlet)
         finally:
             print(martlet.logs())
 

@@ -45,8 +45,7 @@ package struct DNSServer: Sendable {
                     try pipeline.addHandler(LengthFieldPrepender(lengthFieldLength: .two))
                     try pipeline.addHandler(IdleStateHandler(readTimeout: idleLimit))
                     try pipeline.addHandler(IdleEnd(isAdmitted: clients.isAdmitted(channel)))
-                    return try NIOAsyncChannel<ByteBuffer, ByteBuffer>(
-                        wrappingChannelSynchronously: channel)
+                    return try NIOAsyncChannel<ByteBuffer, ByteBuffer>.accepted(channel)
                 }
             }
         return DNSServer(find: answer, clients: clients, datagrams: datagrams, streams: streams)

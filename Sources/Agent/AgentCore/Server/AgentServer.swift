@@ -36,7 +36,7 @@ package struct AgentServer: Sendable {
                         NIOHTTPServerRequestAggregator(maxContentLength: maxBodyBytes))
                     try pipeline.addHandler(IdleStateHandler(allTimeout: idleLimit))
                     try pipeline.addHandler(IdleEnd(isAdmitted: clients.isAdmitted(channel)))
-                    return try Connection(wrappingChannelSynchronously: channel)
+                    return try Connection.accepted(channel)
                 }
             }
         return AgentServer(

@@ -22,3 +22,15 @@ extension ServerBootstrap {
             }
     }
 }
+
+extension NIOAsyncChannel {
+    /// Wraps an accepted connection, and keeps the wrapper until the connection closes.
+    ///
+    /// A cancelled listener drops the connections that it has not handed out, and SwiftNIO traps if
+    /// the wrapper of an open connection is released.
+    static func accepted(_ channel: any Channel) throws -> Self {
+        let connection: Self = try Self(wrappingChannelSynchronously: channel)
+        channel.closeFuture.whenComplete { _ in withExtendedLifetime(connection) {} }
+        return connection
+    }
+}
