@@ -266,6 +266,18 @@ struct DiagnosisTests {
         #expect(wrong(cluster)[0].remedies[0].command == "kvctl move-leader 3")
     }
 
+    @Test("a stalled disk is not blamed on the network, and no minority is told to replace it")
+    func stalledDisk() {
+        var cluster = Self.healthy
+        cluster.members[1].answer?.report.isDiskStalled = true
+        cluster.members[1].answer?.readFailure = "deadline exceeded"
+        cluster.members[1].answer?.missingEntries = 4
+        #expect(wrong(cluster).map(\.check) == [.progress, .disks])
+        #expect(wrong(cluster).map(\.remedies.count) == [0, 2])
+        cluster.members.removeLast()
+        #expect(wrong(cluster).last?.remedies.count == 1)
+    }
+
     @Test("the memory check names the client memory budget of a member that has one")
     func clientMemory() {
         var cluster: ClusterState = Self.healthy

@@ -75,7 +75,14 @@ struct HealthProbe: Sendable {
             if !ignoresAlarms { try await checkAlarms(client) }
             var health = EndpointHealth(endpoint: target.endpoint, result: .success(took))
             // etcd shows its status only to root.
-            guard !isAlone, let status = try? await client.status(at: 0) else { return health }
+            guard let status = try? await client.status(at: 0) else { return health }
+            // Reads need no disk, so they succeed on a member that cannot commit a write.
+            guard !status.report.isDiskStalled else {
+                throw KVClientError(
+                    .refused(.unavailable), endpoint: target.endpoint.description,
+                    cause: "the member's disk has stalled", remedy: "kvctl doctor reports the fix")
+            }
+            guard !isAlone else { return health }
             if let member = target.member {
                 try Self.check(status, is: member, at: target.endpoint)
             }

@@ -126,17 +126,22 @@ extension Diagnosis {
 
     /// A leader in this state hands over by itself, so no remedy moves the leadership.
     private func stalledDisk(of member: MemberState) -> Finding {
-        Finding(
-            check: .disks, verdict: .wrong, member: member.name,
-            text: "its disk has stalled: a log write has been outstanding for an election timeout",
-            remedies: [
-                Remedy(
-                    "sudo dmesg --level=err,warn | tail -n 20", on: member.host,
-                    if: "it shows device and file system errors"),
+        var remedies: [Remedy] = [
+            Remedy(
+                "sudo dmesg --level=err,warn | tail -n 20", on: member.host,
+                if: "it shows device and file system errors")
+        ]
+        // Only a majority without this member can replace it.
+        if member.member.isLearner || cluster.members.count(where: { !$0.member.isLearner }) > 2 {
+            remedies.append(
                 Remedy(
                     "kvctl member replace \(member.name.shellQuoted)",
-                    if: "the disk does not recover, and the member is stopped"),
-            ])
+                    if: "the disk does not recover, and the member is stopped"))
+        }
+        return Finding(
+            check: .disks, verdict: .wrong, member: member.name,
+            text: "its disk has stalled: a log write has been outstanding for an election timeout",
+            remedies: remedies)
     }
 
     private func slowDisk(of member: MemberState, _ sync: UInt64) -> Finding {

@@ -116,7 +116,9 @@ extension Diagnosis {
             $0.answer.alarms?.contains { $0.alarm == .corrupt && $0.memberID == member.member.id }
                 == true
         }
-        guard isServing, !isCorrupt, answer.status.restoreNotices.isEmpty else { return nil }
+        guard isServing, !isCorrupt, answer.status.restoreNotices.isEmpty,
+            !answer.report.isDiskStalled
+        else { return nil }
         // etcd's learners never serve linearizable reads.
         if let failure = answer.readFailure, !member.member.isLearner || answer.status.leader == 0 {
             let urls: String = member.member.peerUrls.joined(separator: ",")

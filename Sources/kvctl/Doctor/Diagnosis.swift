@@ -139,6 +139,11 @@ struct Diagnosis {
     private var progress: [Finding] {
         let wrong = cluster.members.compactMap { member -> Finding? in
             guard let missing = member.answer?.missingEntries, missing > 0 else { return nil }
+            guard member.answer?.report.isDiskStalled != true else {
+                return Finding(
+                    check: .progress, verdict: .wrong, member: member.name,
+                    text: "lacks the last \(missing) entries, because its disk has stalled")
+            }
             return Finding(
                 check: .progress, verdict: .wrong, member: member.name,
                 text: "lacks the last \(missing) entries",

@@ -84,7 +84,8 @@ struct TopCommand: AsyncParsableCommand {
                 "\(denial); `kvctl top` needs the root role: pass such a user with --user")
         }
         throw CommandFailure(
-            lines: ["no member responds; check --endpoints, or run `kvctl doctor`"] + causes)
+            lines: ["no member reported its load; check --endpoints, or run `kvctl doctor`"]
+                + causes)
     }
 
     private func showLive(_ sampler: LoadSampler, after first: [LoadSample]) async throws {
