@@ -18,6 +18,15 @@ struct RestoreWorldTests {
         #expect(RestoreWorld(seed: 1).run().traceHash == RestoreWorld(seed: 1).run().traceHash)
     }
 
+    @Test("a founder that has compacted its log unseen does not yield, and reports the conflict")
+    func compactedFounder() throws {
+        let world = RestoreWorld(seed: 1_227_301_507)
+        #expect(world.run().violation == nil)
+        let founder = try #require(world.machines[1].process)
+        #expect(founder.session.durable.isFounder && founder.session.durable.hasClientWrites)
+        #expect(founder.replica.restoreGate.mode == .rejectsClients)
+    }
+
     @Test("the check rejects abandoned writes and members, and a split")
     func check() throws {
         var check = RestoreSafety(waitsForMajority: true)

@@ -9,6 +9,8 @@ struct RestoreSafety {
         var gate = RestoreGate()
         var isVoter = true
         var source: [UInt8] = []
+        /// A founder that has compacted its log must assume that it held client writes.
+        var assumesWrites: Bool = false
     }
 
     let waitsForMajority: Bool
@@ -89,8 +91,11 @@ struct RestoreSafety {
                 "\(name) gave its source up for another")
         }
         // Without writes, only two sides that both have other members cannot be merged.
+        let isAssumed: Bool = outcomes.contains {
+            $0?.assumesWrites == true && !written.contains($0?.clusterID ?? 0)
+        }
         try require(
-            !isSplit || isMixed || !waitsForMajority || joiners.count > 1,
+            !isSplit || isMixed || !waitsForMajority || joiners.count > 1 || isAssumed,
             "clusters that could have been merged remain apart")
     }
 

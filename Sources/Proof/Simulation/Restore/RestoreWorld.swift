@@ -111,7 +111,9 @@ final class RestoreWorld {
         machine.process.map {
             RestoreSafety.Outcome(
                 clusterID: $0.replica.identity.clusterID, gate: $0.replica.restoreGate,
-                isVoter: !$0.replica.status.isLearner, source: $0.session.durable.fingerprint)
+                isVoter: !$0.replica.status.isLearner, source: $0.session.durable.fingerprint,
+                assumesWrites: $0.session.durable.isFounder && $0.session.durable.hasClientWrites
+                    && $0.replica.snapshotIndex > RestoredState.index)
         }
     }
 

@@ -263,6 +263,7 @@ extension World {
             guard healedLeader != nil else {
                 throw Violation("Liveness", "no healed member leads: \(summaryOfHealed)")
             }
+            guard !awaitsOperator else { return }
             for position in healed where isServing(members[position]) {
                 let owed = recovery.owed(by: position)
                 guard owed.isEmpty else {
@@ -271,6 +272,14 @@ extension World {
                 }
             }
         }
+    }
+
+    /// During an alarm for all members none is a target for leadership, and a leader with a full disk
+    /// cannot record the comparison that would clear the alarm.
+    private var awaitsOperator: Bool {
+        guard let leader = healedLeader, leader.disk.capacity < .max else { return false }
+        let serving: [Member] = [leader] + healed.map { members[$0] }.filter(isServing)
+        return serving.allSatisfy { $0.process?.replica.isInDoubt == true }
     }
 
     /// Whether a healed member is one of those that the committed configuration names.
