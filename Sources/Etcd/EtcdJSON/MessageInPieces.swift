@@ -18,7 +18,8 @@ package struct MessageInPieces {
     package mutating func append(_ piece: [UInt8], to out: inout [UInt8]) throws(WireError) {
         rest.append(contentsOf: piece)
         let written = try write(rest[...], to: &out)
-        rest.removeFirst(written)
+        // A copy, so that a call which waits for its client does not keep a large value's capacity.
+        if written > 0 { rest = Array(rest[written...]) }
     }
 
     /// Appends the end of the JSON.

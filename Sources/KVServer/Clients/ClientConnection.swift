@@ -16,6 +16,8 @@ protocol ClientConnection: AnyObject {
     var bufferedBytes: (unsent: Int, partial: Int) { get }
     /// Stops or resumes reading from the client. Returns whether reading is now paused.
     func pauseReading(_ isPaused: Bool) -> Bool
+    /// Starts or stops failing large requests before all of their bytes have arrived.
+    func rejectLargeRequests(_ rejects: Bool)
     /// True when the socket has taken all but what waits for the client.
     var hasSentAll: Bool { get }
 

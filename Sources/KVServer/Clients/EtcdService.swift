@@ -49,8 +49,10 @@ final class EtcdService: GRPCService {
         certificatesNameUsers = configuration.tls.certificatesNameUsers
         self.journal = journal
         outbox = ClientOutbox(nodeName: configuration.name, journal: journal)
-        ranges = RangeCalls(
-            RangeStreams(loop: replica.loop, drainedBytes: limits.drainedBytes) { replica.view() })
+        let streams: RangeStreams = RangeStreams(
+            loop: replica.loop, drainedBytes: limits.drainedBytes, takeView: { replica.view() })
+        streams.hasMemory = { [budget] in budget.allowsOutput }
+        ranges = RangeCalls(streams)
         unaryCalls = UnaryCalls(replica: replica, ranges: ranges, journal: journal)
         keepAlives = KeepAliveStreams(replica: replica, outbox: outbox)
         passwords = PasswordDesk(loop: replica.loop, cost: configuration.users.bcryptCost)
@@ -173,6 +175,7 @@ final class EtcdService: GRPCService {
         switch call {
         case .replica: number = unaryCalls.begin(head)
         case .keepAlive:
+            session(of: connection).account.renewsLeases = true
             number = keepAlives.begin(stream, head, of: session(of: connection))
         case .watch:
             let session = session(of: connection)
@@ -203,13 +206,13 @@ final class EtcdService: GRPCService {
         session.traffic.receivedBytes &+= UInt64(message.count)
         switch ServedCall(tag.method) {
         case .replica(let kind): unaryCalls.received(message, kind, on: stream, tag, of: session)
+        case .keepAlive where !session.account.rejectsRenewals:
+            keepAlives.received(message, tag.number)
+            if isLast { keepAlives.ended(tag.number) }
         case _ where session.account.isOverdrawn:
             giveUp(stream, tag, of: session)
             session.forget(stream)
             session.refuse(stream, .overdrawn)
-        case .keepAlive:
-            keepAlives.received(message, tag.number)
-            if isLast { keepAlives.ended(tag.number) }
         case .watch: session.watches[stream]?.received(message)
         case .coordination: session.coordination[stream]?.received(message)
         case .auth:
@@ -220,7 +223,7 @@ final class EtcdService: GRPCService {
             answer(tag.method, by: call, message, on: stream, of: connection)
         case .healthWatch: watchHealth(message, on: stream, of: connection)
         case .snapshot: sendSnapshot(on: stream, of: connection)
-        case nil: break
+        case .keepAlive, nil: break
         }
     }
 

@@ -13,7 +13,9 @@ import Replica
 final class RangeStreams {
     /// Keys visited in one step, which is a millisecond or two of the thread's time.
     static let visitsPerStep = 16_384
-    /// Bytes of one step.
+    /// Steps that the thread has at a time. Their bytes arrive whatever memory is left by then.
+    static let stepsInFlight: Int = 8
+    /// Bytes of one step, which its last key-value may exceed.
     static let chunkBytes = 256 << 10
     /// Age at which a view is replaced by a newer one.
     static let viewAge = TimeAmount.seconds(1)
@@ -42,7 +44,7 @@ final class RangeStreams {
         let isSorted: Bool
         let startedAt: NIODeadline
         let deadline: NIODeadline
-        /// Whether the thread is at a step of it.
+        /// Whether a step of it is at the thread, or waits for that.
         var isReading = false
     }
 
@@ -52,12 +54,22 @@ final class RangeStreams {
     /// Told the size of a response before its bytes.
     var measured: ((RequestID, Int) -> Void)?
 
+    /// Told when a connection has been given more bytes of a range.
+    var buffered: ((RequestID) -> Void)?
+
+    /// Whether another step may begin.
+    var hasMemory: () -> Bool = { true }
+
     private let loop: any EventLoop
     private let drainedBytes: Int
     private let takeView: () -> StoreView
     private let thread = WorkThread<RangeReaders>(
         niceness: Node.bulkNiceness, makeState: { RangeReaders() })
     private var open: [RequestID: Open] = [:]
+    /// The next steps, by connection. Those of ranges that have ended are skipped.
+    private var nextSteps: FairQueue<ObjectIdentifier, RequestID> = FairQueue()
+    private var stepCount: Int = 0
+    private var isRetryScheduled: Bool = false
     /// Given out as a whole, but not taken by their clients yet.
     private var leaving: [Outlet] = []
     /// Connections that may still hold the ends of ranges which count no more.
@@ -132,15 +144,38 @@ final class RangeStreams {
         return outlet
     }
 
-    /// Has the thread go a step further.
+    /// Queues the next step of a range.
     private func readOn(_ request: RequestID) {
+        guard let connection = open[request]?.outlet.connection else { return }
+        open[request]?.isReading = true
+        nextSteps.append(request, for: ObjectIdentifier(connection))
+        submitSteps()
+    }
+
+    private func submitSteps() {
+        while stepCount < Self.stepsInFlight, !nextSteps.isEmpty {
+            guard hasMemory() else { return scheduleRetry() }
+            if let request = nextSteps.popFirst(), open[request] != nil { submitStep(of: request) }
+        }
+    }
+
+    private func scheduleRetry() {
+        guard !isRetryScheduled else { return }
+        isRetryScheduled = true
+        loop.assumeIsolated().scheduleTask(in: MemoryBudget.reviewInterval) { [self] in
+            isRetryScheduled = false
+            submitSteps()
+        }
+    }
+
+    private func submitStep(of request: RequestID) {
+        stepCount += 1
         let now = loop.now
         var view: StoreView?
         if viewTakenAt.map({ now - $0 > Self.viewAge }) ?? true {
             view = takeView()
             viewTakenAt = now
         }
-        open[request]?.isReading = true
         hasReadSinceSweep = true
         let guarded = NIOLoopBound(self, eventLoop: loop)
         thread.submit { [view, loop] readers in
@@ -153,6 +188,11 @@ final class RangeStreams {
     }
 
     private func stepped(_ request: RequestID, _ result: Result<LargeResponse.Step?, EtcdError>) {
+        // The slot is freed last, so that the next step sees the memory that this one has used.
+        defer {
+            stepCount -= 1
+            submitSteps()
+        }
         guard var range = open[request] else { return }
         range.isReading = false
         // From now on it is the client's turn.
@@ -167,6 +207,7 @@ final class RangeStreams {
             range.outlet.connection.continueMessage(range.outlet.stream, bytes)
             if isLast { return leave(request, range.outlet) }
             range.outlet.connection.flush()
+            buffered?(request)
             noteUnsentBytes(request)
             // Above it the stream is told as drained later, if it isn't already.
             if let now = open[request], !now.isReading, now.outlet.unsentBytes <= drainedBytes {

@@ -95,6 +95,7 @@ final class RangeCalls {
     init(_ streams: RangeStreams) {
         self.streams = streams
         streams.measured = { [unowned self] in calls[$0]?.session.traffic.sentBytes &+= UInt64($1) }
+        streams.buffered = { [unowned self] in calls[$0]?.session.account.measure() }
         streams.ended = { [unowned self] in ended($0, $1) }
     }
 

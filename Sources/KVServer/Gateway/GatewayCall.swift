@@ -262,6 +262,7 @@ final class GatewayCall: ClientConnection {
     /// The HTTP layer bounds incomplete bodies itself.
     var bufferedBytes: (unsent: Int, partial: Int) { (outlet.unsentBytes, 0) }
     func pauseReading(_ isPaused: Bool) -> Bool { false }
+    func rejectLargeRequests(_ rejects: Bool) {}
     var hasSentAll: Bool { outlet.unsentBytes == 0 }
     func unsentBytes(_ stream: StreamID) -> Int { outlet.unsentBytes }
     func tag(of stream: StreamID) -> UInt64? { isOpen ? tag : nil }

@@ -23,6 +23,8 @@ final class ClientAccount {
     /// Since when the client has neither read nor sent any of what is buffered, as far as the budget
     /// has seen. The distant future after each progress.
     var stalledSince: NIODeadline = .distantFuture
+    /// Whether it has ever opened a keep-alive stream.
+    var renewsLeases: Bool = false
     var throttle: MemoryBudget.Throttle = MemoryBudget.Throttle()
 
     init(id: ClientID, connection: any ClientConnection, budget: MemoryBudget) {
@@ -36,7 +38,9 @@ final class ClientAccount {
     /// Whether the member as a whole is short of memory.
     var isUnderPressure: Bool { budget.isUnderPressure }
     /// Whether its new requests are rejected.
-    var isOverdrawn: Bool { budget.isFull && budget.isOverdrawn(self) }
+    var isOverdrawn: Bool { budget.isFull && (throttle.rejectsInput || budget.isOverdrawn(self)) }
+    /// Whether even its lease renewals are. Only the connection's own load causes that.
+    var rejectsRenewals: Bool { budget.isFull && budget.isOverdrawn(self) }
 
     /// What a request is charged. Its bytes are held twice: as they came, and as a log entry.
     static func cost(ofRequestBytes count: Int) -> Int { 2 * count + requestOverheadBytes }
@@ -60,6 +64,7 @@ final class ClientAccount {
         guard unsent != unsentBytes || partial != partialBytes else { return }
         let change: Int = unsent - unsentBytes + partial - partialBytes
         if unsent < unsentBytes || partial != partialBytes { stalledSince = .distantFuture }
+        budget.unsentChanged(by: unsent - unsentBytes)
         (unsentBytes, partialBytes) = (unsent, partial)
         budget.changed(self, by: change)
     }

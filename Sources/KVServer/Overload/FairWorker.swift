@@ -23,7 +23,8 @@ final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
 
     init(loop: any EventLoop, makeState: @escaping @Sendable () -> State) {
         self.loop = loop
-        thread = WorkThread(niceness: Node.bulkNiceness, makeState: makeState)
+        // Not a bulk thread: on a busy host, one costly job would hold up all clients ten times longer.
+        thread = WorkThread(niceness: 0, makeState: makeState)
     }
 
     var isIdle: Bool { pendingCount == 0 }

@@ -10,6 +10,9 @@ import Replica
 ///
 /// When the budget is *full*, large reads and watch catch-up wait as well. Stalled connections are
 /// closed, and requests are rejected from a heavy connection that cannot be paused.
+///
+/// A connection that renews leases is always read from, because its renewals would wait behind its
+/// other requests. Together such connections may hold a quarter of a full budget beyond their shares.
 final class MemoryBudget {
     /// What has been done to one connection.
     struct Throttle {
@@ -18,6 +21,10 @@ final class MemoryBudget {
         /// It may finish a partial request, although it exceeds its share.
         var hasPass: Bool = false
         var isEvicted: Bool = false
+        /// The input for which it would be paused, if it did not renew leases.
+        var exemptBytes: Int = 0
+        /// Its requests are rejected instead, except for the renewals.
+        var rejectsInput: Bool = false
     }
 
     /// A connection that holds no more than this is never limited.
@@ -45,6 +52,9 @@ final class MemoryBudget {
     private var accounts: [ClientID: ClientAccount] = [:]
     private var nextID: ClientID = 1
     private var shareBytes: Int = .max
+    /// The sums of `Throttle.exemptBytes` and of `ClientAccount.unsentBytes`.
+    private var exemptBytes: Int = 0
+    private var unsentBytes: Int = 0
 
     init(
         limitBytes: Int, loop: any EventLoop, logger: Logger,
@@ -57,6 +67,12 @@ final class MemoryBudget {
     var throttledCount: Int {
         accounts.values.count { $0.throttle.pausesInput || $0.throttle.pausesOutput }
     }
+
+    /// Whether responses that have begun may produce more bytes. They wait only for memory that
+    /// clients free by reading, or lose by stalling: all else may be waiting for these responses.
+    var allowsOutput: Bool { !isFull || unsentBytes < limitBytes / 2 }
+
+    func unsentChanged(by bytes: Int) { unsentBytes += bytes }
 
     func openAccount(for connection: any ClientConnection) -> ClientAccount {
         let account: ClientAccount = ClientAccount(id: nextID, connection: connection, budget: self)
@@ -117,13 +133,24 @@ final class MemoryBudget {
         if account.partialBytes == 0 || account.requestBytes > Self.lightBytes {
             account.throttle.hasPass = false
         }
+        let exceedsShare: Bool = account.heldBytes > share && account.inputBytes > Self.lightBytes
+        exempt(exceedsShare && account.renewsLeases ? account.inputBytes : 0, of: account)
         // Unsent responses wait for window updates, which must be read.
         let pausesInput: Bool =
-            account.heldBytes > share && account.inputBytes > Self.lightBytes
-            && account.unsentBytes == 0 && !account.throttle.hasPass
+            exceedsShare && !account.renewsLeases && account.unsentBytes == 0
+            && !account.throttle.hasPass
         if pausesInput != account.throttle.pausesInput {
             account.throttle.pausesInput = account.connection?.pauseReading(pausesInput) ?? false
         }
+    }
+
+    private func exempt(_ bytes: Int, of account: ClientAccount) {
+        exemptBytes += bytes - account.throttle.exemptBytes
+        account.throttle.exemptBytes = bytes
+        let rejects: Bool = bytes > 0 && isFull && exemptBytes > limitBytes / 4
+        guard rejects != account.throttle.rejectsInput else { return }
+        account.throttle.rejectsInput = rejects
+        account.connection?.rejectLargeRequests(rejects)
     }
 
     // MARK: - Reviews

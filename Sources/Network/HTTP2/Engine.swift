@@ -83,6 +83,9 @@ package struct Engine<Parsed>: ~Copyable {
     var body: BodyCursor?
     /// Bytes of incomplete messages, all streams together.
     package var assemblyBytes = 0
+    /// While set, a stream fails as soon as it holds more than `smallMessageBytes` of a message.
+    var rejectsLargeMessages: Bool = false
+    static var smallMessageBytes: Int { 1_024 }
     /// Streams with unsent bytes, in turn.
     var ready = CircularBuffer<UInt32>()
     var drained = CircularBuffer<UInt32>()

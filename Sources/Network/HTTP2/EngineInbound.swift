@@ -160,6 +160,10 @@ extension Engine {
                 body = nil
                 return .violated(id, tag: tag, .tooManyAssemblyBytes)
             }
+            if rejectsLargeMessages, streams[slot].assembly.bytes.count > Self.smallMessageBytes {
+                body = nil
+                return .violated(id, tag: tag, .overloaded)
+            }
             return finishBody(slot, cursor)
         case .violation(let violation):
             body = nil

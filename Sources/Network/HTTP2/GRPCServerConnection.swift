@@ -121,6 +121,10 @@ public final class GRPCServerConnection {
     }
     @exclusivity(unchecked) private var isPaused: Bool = false
 
+    /// While set, a request that arrives in parts fails with `too many requests`, unless it is small.
+    /// This bounds the memory of a connection that must stay readable.
+    public func rejectLargeRequests(_ rejects: Bool) { core.engine.rejectsLargeMessages = rejects }
+
     /// Bytes that wait on one stream; 0 when it is gone.
     public func unsentBytes(_ stream: StreamID) -> Int {
         core.engine.streams.find(stream.rawValue)

@@ -10,6 +10,8 @@ package enum MessageViolation: Equatable {
     case tooLarge(bytes: Int, limit: Int)
     /// The connection holds too many bytes of incomplete messages.
     case tooManyAssemblyBytes
+    /// The server has no memory for the rest of the message.
+    case overloaded
     /// The stream ended inside a message.
     case truncated
 }

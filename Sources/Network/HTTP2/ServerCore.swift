@@ -229,6 +229,8 @@ extension MessageViolation {
         case .tooManyAssemblyBytes:
             GRPCStatus(
                 .resourceExhausted, "grpc: too many incomplete messages on one connection")
+        case .overloaded:
+            GRPCStatus(.tooManyRequests)
         case .truncated:
             GRPCStatus(.internal, "unexpected EOF")
         }

@@ -97,6 +97,37 @@ final class MemoryBudgetTests {
         #expect(open.isEmpty && budget.evictionCount == 0)
     }
 
+    @Test("connections that renew leases are never paused, and are rejected beyond their quarter")
+    func renewals() {
+        let crowd = (0..<40).map { _ in connect(partial: Self.mebibyte / 2) }
+        let renewing = (0..<5).map { _ in connect() }
+        for (connection, account) in renewing {
+            account.renewsLeases = true
+            connection.bufferedBytes.partial = Self.mebibyte
+            account.measure()
+        }
+        #expect(budget.isFull && crowd.contains { $0.0.isReadingPaused })
+        #expect(renewing.allSatisfy { !$0.0.isReadingPaused && !$0.1.rejectsRenewals })
+        #expect(renewing.map(\.0.isRejecting) == [false, false, false, false, true])
+        #expect(renewing.map(\.1.isOverdrawn) == [false, false, false, false, true])
+        renewing[0].0.close()
+        pass(MemoryBudget.reviewInterval)
+        #expect(renewing.allSatisfy { !$0.0.isRejecting })
+    }
+
+    @Test("open responses wait for unsent bytes, but never for requests or reservations")
+    func output() {
+        let (connection, account) = connect()
+        account.reserve(16 * Self.mebibyte)
+        account.chargeRequest(16 * Self.mebibyte)
+        #expect(budget.isFull && budget.allowsOutput)
+        connection.bufferedBytes.unsent = 8 * Self.mebibyte
+        account.measure()
+        #expect(!budget.allowsOutput)
+        connection.close()
+        #expect(budget.isFull && budget.allowsOutput)
+    }
+
     @Test("the usage table replaces idle rows, and merges clients beyond its size")
     func usageTable() throws {
         let table = UsageTable(loop: loop)
@@ -122,6 +153,7 @@ final class MemoryBudgetTests {
 private final class BufferingConnection: ClientConnection {
     var bufferedBytes: (unsent: Int, partial: Int) = (0, 0)
     var isReadingPaused = false
+    var isRejecting = false
     var isOpen = true
     var closed: () -> Void = {}
 
@@ -129,6 +161,8 @@ private final class BufferingConnection: ClientConnection {
         isReadingPaused = isPaused
         return isPaused
     }
+
+    func rejectLargeRequests(_ rejects: Bool) { isRejecting = rejects }
 
     func close() {
         isOpen = false

@@ -125,6 +125,22 @@ struct ServerMessageTests {
         #expect(server.assemblyBytes == 600)
     }
 
+    @Test("an overloaded connection rejects large messages early, and assembles small ones")
+    func overload() {
+        let server = ServerHarness()
+        server.core.engine.rejectsLargeMessages = true
+        let (large, small) = (grpcMessage(Array(repeating: 1, count: 5_000)), grpcMessage([1, 2]))
+        server.open(1)
+        server.feed(TestFrame.data(1, Array(large.prefix(2_000))))
+        #expect(server.events.last == .cancelled(1, tag: 1_001) && server.assemblyBytes == 0)
+        let status = server.sent().first { $0.type == 1 }.map { hpackFields($0.payload) }
+        #expect(status?["grpc-message"] == "etcdserver: too many requests")
+        server.open(3)
+        server.feed(TestFrame.data(3, Array(small.dropLast())))
+        server.feed(TestFrame.data(3, [2]))
+        #expect(messages(server.events) == [[1, 2]])
+    }
+
     @Test("a large message passes though it is larger than the stream's window")
     func largeMessage() {
         var limits = HTTP2Limits()

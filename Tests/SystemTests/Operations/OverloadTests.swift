@@ -133,6 +133,39 @@ struct OverloadTests {
         await modest.connection.close()
     }
 
+    @Test("ranges of large values stay within the budget while nobody reads", .needs(.curl))
+    func largeValues() async throws {
+        let (cluster, client) = try await Self.lone(Self.smallBudget)
+        for number in 0..<5 { try await client.put("big/\(number)", bytes: Self.megabyte) }
+        var limits = HTTP2Limits()
+        limits.streamReceiveWindowBytes = 65_535
+        var stalled: [RawClient] = []
+        for _ in 0..<80 {
+            let reader = try await RawClient.connect(port: cluster.clientPorts[0], limits: limits)
+            _ = try await reader.status()
+            try await reader.connection.channel.setOption(.autoRead, value: false).get()
+            stalled.append(reader)
+        }
+        var streams: [GRPCClientStream] = []
+        for reader in stalled {
+            let stream = reader.connection.openStream(GRPCRequest(path: RPCMethod.range.path))
+            try await stream.send(Self.list("big/"))
+            stream.finishSending()
+            streams.append(stream)
+        }
+        var peak = 0.0
+        try await eventually("a stalled connection is closed", limit: Self.patience) {
+            peak = max(peak, try Self.metric("martlet_client_memory_bytes", of: cluster))
+            return try Self.metric("martlet_client_connections_evicted_total", of: cluster) > 0
+        }
+        // 16 MiB of reservations, half as much unsent, and eight steps. Unpaced, it is 80 MB.
+        #expect(peak < 36_000_000)
+        withExtendedLifetime(streams) {}
+        for reader in stalled { await reader.connection.close() }
+        #expect(try await client.all(prefix: "big/0").count == 1)
+        await client.connection.close()
+    }
+
     @Test("100 simultaneous puts of 1 MB all succeed with a budget of 16 MiB", .needs(.curl))
     func largePuts() async throws {
         let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
