@@ -52,6 +52,8 @@ final class EtcdService: GRPCService {
         let streams: RangeStreams = RangeStreams(
             loop: replica.loop, drainedBytes: limits.drainedBytes, takeView: { replica.view() })
         streams.hasMemory = { [budget] in budget.allowsOutput }
+        // With values of 1 MiB, these steps take a quarter of the budget.
+        streams.stepsInFlight = max(streams.stepsInFlight, budget.limitBytes / (4 << 20))
         ranges = RangeCalls(streams)
         unaryCalls = UnaryCalls(replica: replica, ranges: ranges, journal: journal)
         keepAlives = KeepAliveStreams(replica: replica, outbox: outbox)

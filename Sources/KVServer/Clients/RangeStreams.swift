@@ -13,8 +13,6 @@ import Replica
 final class RangeStreams {
     /// Keys visited in one step, which is a millisecond or two of the thread's time.
     static let visitsPerStep = 16_384
-    /// Steps that the thread has at a time. Their bytes arrive whatever memory is left by then.
-    static let stepsInFlight: Int = 8
     /// Bytes of one step, which its last key-value may exceed.
     static let chunkBytes = 256 << 10
     /// Age at which a view is replaced by a newer one.
@@ -59,6 +57,9 @@ final class RangeStreams {
 
     /// Whether another step may begin.
     var hasMemory: () -> Bool = { true }
+
+    /// Steps that the thread has at a time. Their bytes arrive whatever memory is left by then.
+    var stepsInFlight: Int = 8
 
     private let loop: any EventLoop
     private let drainedBytes: Int
@@ -153,7 +154,7 @@ final class RangeStreams {
     }
 
     private func submitSteps() {
-        while stepCount < Self.stepsInFlight, !nextSteps.isEmpty {
+        while stepCount < stepsInFlight, !nextSteps.isEmpty {
             guard hasMemory() else { return scheduleRetry() }
             if let request = nextSteps.popFirst(), open[request] != nil { submitStep(of: request) }
         }
