@@ -120,9 +120,12 @@ struct HealthEndpoints {
     private func registerProbe(_ path: String, _ checks: [Check], at router: HTTPRouter) {
         router.on(path) { request, exchange in
             let excluded = request.values("exclude")
-            probe(
-                checks.filter { !excluded.contains($0.rawValue) }, request["verbose"] != nil,
-                exchange)
+            var selected: [Check] = checks.filter { !excluded.contains($0.rawValue) }
+            // The probe fails anyway, and the read would delay the reason until its timeout.
+            if selected.contains(.diskSync), replica.status.isDiskStalled {
+                selected.removeAll { $0 == .linearizableRead }
+            }
+            probe(selected, request["verbose"] != nil, exchange)
         }
         for check in checks {
             router.on(path + "/" + check.rawValue) { request, exchange in

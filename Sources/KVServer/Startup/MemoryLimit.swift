@@ -61,11 +61,12 @@ struct MemoryLimit: Equatable, Sendable {
             logger.warning(
                 """
                 the memory limit cannot hold the quota: history is compacted early, but live keys can \
-                exhaust memory; raise the limit, or set --quota-backend-bytes=\(dataBytes)
+                exhaust memory; raise the limit, lower --client-memory-bytes, or set \
+                --quota-backend-bytes=\(dataBytes)
                 """,
                 metadata: [
                     "limit": "\(bytes)", "source": "\(source)",
-                    "quota": "\(settings.store.quotaBytes)",
+                    "quota": "\(settings.store.quotaBytes)", "clientMemory": "\(clientBytes)",
                 ])
         }
         return settings
