@@ -27,6 +27,13 @@ struct RestoreWorldTests {
         #expect(founder.replica.restoreGate.mode == .rejectsClients)
     }
 
+    @Test("a member whose power fails at the end of its join counts towards the majority")
+    func interruptedJoin() {
+        let world = RestoreWorld(seed: 1_227_401_095)
+        #expect(world.run().violation == nil)
+        #expect(world.machines.count { $0.process?.replica.identity.clusterID == 16 } == 3)
+    }
+
     @Test("the check rejects abandoned writes and members, and a split")
     func check() throws {
         var check = RestoreSafety(waitsForMajority: true)

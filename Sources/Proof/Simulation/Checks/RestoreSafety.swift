@@ -23,6 +23,8 @@ struct RestoreSafety {
     private var written: Set<UInt64> = []
     /// The machines that have joined each cluster after its founder.
     private var joiners: [UInt64: Set<Int>] = [:]
+    /// The same, and those whose join took effect although their power failed before it returned.
+    private var followers: [UInt64: Set<Int>] = [:]
     /// The cluster that each machine was in when it last reached the source cluster.
     private var warned: [Int: UInt64] = [:]
     /// Writes that a machine received after that.
@@ -51,11 +53,16 @@ struct RestoreSafety {
     func acknowledged(_ write: RequestID, in cluster: UInt64, of count: Int) throws(Violation) {
         try require(
             !writesBesideSource.contains(write)
-                || 2 * (joiners[cluster, default: []].count + 1) > count,
+                || 2 * (followers[cluster, default: []].count + 1) > count,
             "a minority acknowledged a write beside the source cluster")
     }
 
+    mutating func follows(_ cluster: UInt64, at position: Int) {
+        followers[cluster, default: []].insert(position)
+    }
+
     mutating func joined(_ cluster: UInt64, by position: Int) throws(Violation) {
+        follows(cluster, at: position)
         joiners[cluster, default: []].insert(position)
         try require(
             !yieldedClusters.contains(cluster), "a member joined a cluster that has yielded")

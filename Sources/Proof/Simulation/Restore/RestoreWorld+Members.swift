@@ -18,6 +18,7 @@ extension RestoreWorld {
         guard let identity else { return survey(from: machine, previous: record) }
         guard let record else { throw Violation("RestoreSafety", "a directory has no record") }
         tell(machine, "starts in cluster \(identity.clusterID)")
+        if !record.isFounder { check.follows(identity.clusterID, at: machine.position) }
         var recovered = try RecoveredReplica.open(
             &machine.disk, identity: identity, limits: settings.store)
         let boot = random.next()
