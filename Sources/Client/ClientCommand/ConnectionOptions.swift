@@ -3,7 +3,7 @@ import KVClient
 import NIOPosix
 import Settings
 
-/// The flags that say which cluster is meant, and who one is to it.
+/// The flags that select a cluster and the credentials for it.
 package struct ConnectionOptions: ParsableArguments {
     package init() {}
 
@@ -54,11 +54,11 @@ package struct ConnectionOptions: ParsableArguments {
             valueName: "name"))
     package var profile: String?
 
-    /// A client for the servers that are meant, or for some of them.
+    /// Creates a client for the configured endpoints, or for a subset of them.
     ///
     /// - Parameters:
-    ///   - program: what servers are told.
-    ///   - reason: why it changes things; see `KVClientConfiguration.reason`.
+    ///   - program: the user agent.
+    ///   - reason: the reason recorded with its writes; see `KVClientConfiguration.reason`.
     package func makeClient(
         endpoints: [Endpoint]? = nil, program: String, reason: String? = nil
     ) throws(KVClientError) -> KVClient {
@@ -74,7 +74,7 @@ package struct ConnectionOptions: ParsableArguments {
     /// Shared, because a command that retries makes a client for each attempt.
     private static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
-    // MARK: - Flags, and what holds where they aren't typed
+    // MARK: - Flags and their defaults
 
     package func usualSettings(
         environment: @escaping (String) -> String? = UsualSettings.environment
@@ -94,7 +94,7 @@ package struct ConnectionOptions: ParsableArguments {
         try login.identity(usualSettings())
     }
 
-    /// How TLS is spoken, each setting by itself.
+    /// The TLS settings. Each one falls back to its own default independently.
     package func tls(_ usual: UsualSettings) throws(KVClientError) -> KVClientTLS {
         var tls = KVClientTLS(
             authorityFile: authorityFile ?? usual["cacert"]?.text,
@@ -110,13 +110,13 @@ package struct ConnectionOptions: ParsableArguments {
         }
         guard (tls.certificateFile == nil) == (tls.keyFile == nil) else {
             throw KVClientError(
-                .invalidEndpoint, cause: "--cert and --key belong together",
-                remedy: "give both or none")
+                .invalidEndpoint, cause: "--cert and --key must be used together",
+                remedy: "pass both or neither")
         }
         return tls
     }
 
-    /// The servers; the local one if nothing names others.
+    /// The endpoints; the local default if no flag, variable or profile sets them.
     package func endpointList(_ usual: UsualSettings) throws(KVClientError) -> [Endpoint] {
         if !endpoints.isEmpty {
             return try Self.list(endpoints.joined(separator: ","), from: "--endpoints")
@@ -125,7 +125,7 @@ package struct ConnectionOptions: ParsableArguments {
         return try Endpoint.list(Self.defaultEndpoints)
     }
 
-    /// Reads a list; what is wrong with it names the flag or the variable.
+    /// Parses a list of endpoints. An error names the flag or variable that it came from.
     private static func list(_ text: String, from source: String) throws(KVClientError)
         -> [Endpoint]
     {
@@ -137,7 +137,7 @@ package struct ConnectionOptions: ParsableArguments {
         }
     }
 
-    /// A command of kvctl's that people are told to run: for the servers that were given to this one.
+    /// Completes a suggested kvctl command with the connection flags of the current one.
     package func suggestion(_ command: String) -> String {
         guard command.hasPrefix("kvctl "), !command.hasSuffix(" --help") else { return command }
         func flag(_ name: String, _ value: String?) -> String {

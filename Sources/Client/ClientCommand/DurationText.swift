@@ -1,7 +1,7 @@
 import ArgumentParser
 import Settings
 
-/// A length of time as Go writes it: `500ms`, `2s`, `1m30s`; a bare number means seconds.
+/// A duration in Go's syntax: `500ms`, `2s`, `1m30s`. A bare number means seconds.
 package struct DurationText: ExpressibleByArgument, Equatable, CustomStringConvertible {
     private static let maxDays: UInt32 = 36_499
 
@@ -10,14 +10,14 @@ package struct DurationText: ExpressibleByArgument, Equatable, CustomStringConve
 
     package var defaultValueDescription: String { description }
 
-    /// A default of whole seconds.
+    /// Creates a default value from whole seconds.
     package init(_ duration: Duration) {
         self.duration = duration
         description = "\(duration.components.seconds)s"
     }
 
     package init?(argument: String) {
-        // Whoever has typed --from 2d types this as well.
+        // Days are accepted too, as in `--from 2d`.
         guard let duration = GoDuration.parse(argument, maxDays: Self.maxDays) else { return nil }
         self.duration = duration
         description = argument

@@ -16,7 +16,7 @@ package enum ExitStatus {
     }
 }
 
-/// Ends the program with a text on stderr and an exit code.
+/// An error that ends the program with a message on stderr and an exit code.
 package struct CommandFailure: Error, Equatable {
     /// Each is printed as one line: a newline within it is escaped.
     package let lines: [String]
@@ -33,12 +33,12 @@ package struct CommandFailure: Error, Equatable {
         self.status = status
     }
 
-    /// A mistake in the arguments that the parser can't see.
+    /// An invalid use of the command that the argument parser cannot detect.
     package static func usage(_ text: String) -> CommandFailure {
         CommandFailure(text, status: ExitStatus.usage)
     }
 
-    /// A write whose outcome is open, with the command that shows it.
+    /// A write with an unknown outcome, and the command that reveals the outcome.
     package static func outcomeUnknown(_ error: KVClientError, check: String) -> CommandFailure {
         CommandFailure(
             lines: ["outcome unknown, check with: \(check)", "  \(error)"],

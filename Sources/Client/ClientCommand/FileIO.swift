@@ -5,7 +5,7 @@ import TextDecoding
 
 /// File access for commands, with errors as `CommandFailure`.
 package enum FileIO {
-    /// Larger input can't be a value anyway.
+    /// The input limit. No value can be larger.
     package static let maximumBytes = 1 << 30
 
     package static func read(_ path: String) throws(CommandFailure) -> [UInt8] {
@@ -23,14 +23,14 @@ package enum FileIO {
         { throw failure(error) }
     }
 
-    /// What there is now, waiting for the first byte; nothing at the end.
+    /// Blocks until input is available and returns it. Returns no bytes at the end of the input.
     package static func readSome(_ descriptor: Int32, name: String) throws(CommandFailure)
         -> [UInt8]
     {
         do { return try FileBytes.readChunk(descriptor, name: name) } catch { throw failure(error) }
     }
 
-    /// Writes a file in one go; what was there under that name stays until all is written.
+    /// Replaces a file atomically.
     package static func write(_ content: [UInt8], to path: String) throws(CommandFailure) {
         do { try AtomicFile.write(content, to: path, isSynced: false) } catch {
             throw failure(error)
@@ -51,7 +51,7 @@ package enum FileIO {
     /// Rejects `-` where a directory is to be written.
     package static func checkDirectoryName(_ path: String) throws(CommandFailure) {
         guard path == FileDestination.dash else { return }
-        throw .usage("a directory can't be written to standard output; name one, such as ./-")
+        throw .usage("a directory cannot be written to standard output; name one, such as ./-")
     }
 
     package static func writeAll(
@@ -67,13 +67,13 @@ package enum FileIO {
             error.isTooLarge ? "\(error.path) is larger than \(maximumBytes) bytes" : "\(error)")
     }
 
-    /// Hands a path over as C takes it.
+    /// Passes a path to `body` as a C string.
     package static func withPath<Answer>(
         _ path: [UInt8], _ body: (UnsafePointer<CChar>) -> Answer
     ) -> Answer {
         (path.map { CChar(bitPattern: $0) } + [0]).withUnsafeBufferPointer { buffer in
             guard let start = buffer.baseAddress else {
-                preconditionFailure("a terminated path isn't empty")
+                preconditionFailure("a null-terminated path is never empty")
             }
             return body(start)
         }
@@ -85,7 +85,7 @@ package enum FileIO {
 }
 
 extension String {
-    /// The text as one word of a shell.
+    /// The string, quoted as one shell word.
     package var shellQuoted: String {
         let isPlain =
             !isEmpty

@@ -2,7 +2,7 @@ import ArgumentParser
 import KVClient
 import Synchronization
 
-/// Who somebody is to a cluster that asks, as etcdctl takes it.
+/// The credential flags, compatible with etcdctl.
 package struct LoginOptions: ParsableArguments {
     package init() {}
 
@@ -18,10 +18,10 @@ package struct LoginOptions: ParsableArguments {
             valueName: "password"))
     package var password: String?
 
-    /// What was typed: one client may follow another, and nobody is asked twice.
+    /// The password from the prompt, cached so that a command with several clients prompts once.
     private static let typed = Mutex<String?>(nil)
 
-    /// The user, or nil if none was given.
+    /// The credentials, or nil if no user is configured.
     package func identity(
         _ usual: UsualSettings,
         ask: (String) throws(CommandFailure) -> String = PasswordPrompt.ask
@@ -29,15 +29,15 @@ package struct LoginOptions: ParsableArguments {
         let setting = user == nil ? usual["user"] : nil
         guard let text = user ?? setting?.text, !text.isEmpty else {
             guard password == nil else {
-                throw Self.mistake("--password is given without --user", "add --user NAME")
+                throw Self.mistake("--password requires --user", "add --user NAME")
             }
             return nil
         }
-        // What was said of the password by itself leaves the name whole, even one with a colon. A variable
-        // yields to a flag that says both.
+        // With a separate password, a colon is part of the user name. `--user NAME:PASSWORD` takes
+        // precedence over a password from the environment.
         let colon = text.firstIndex(of: ":")
         var usualPassword = user == nil || colon == nil ? usual["password"] : nil
-        // The password in a profile is that of the user there.
+        // A profile's password applies only to that profile's user.
         if usualPassword?.isInProfile == true, setting?.isInProfile != true { usualPassword = nil }
         if let password = password ?? usualPassword?.text {
             return KVClientUser(name: text, password: password)
@@ -54,11 +54,11 @@ package struct LoginOptions: ParsableArguments {
             Self.typed.withLock { $0 = password }
             return KVClientUser(name: text, password: password)
         } catch {
-            throw Self.mistake(error.text, "give it with --password, or in ETCDCTL_PASSWORD")
+            throw Self.mistake(error.text, "pass --password or set ETCDCTL_PASSWORD")
         }
     }
 
-    /// The flag that says who it is to commands that people are told to run: without the password.
+    /// The `--user` flag for suggested commands, without the password.
     package var nameFlag: String? {
         guard let user else { return nil }
         let name = password == nil ? String(user.prefix { $0 != ":" }) : user

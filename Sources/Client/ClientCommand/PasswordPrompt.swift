@@ -1,9 +1,9 @@
 import Glibc
 import Settings
 
-/// Asks for a password at the terminal, whatever stdin is, and shows nothing of it.
+/// Prompts for a password without echo. Uses the terminal even if stdin is redirected.
 package enum PasswordPrompt {
-    /// Ctrl-C, Ctrl-D, the two letters of the key for taking one back, and Ctrl-U.
+    /// The codes of Ctrl-C, Ctrl-D, Backspace (two variants) and Ctrl-U.
     private static let (interrupt, end, backspace, erase, clear):
         (UInt8, UInt8, UInt8, UInt8, UInt8) =
             (3, 4, 8, 127, 21)
@@ -13,10 +13,10 @@ package enum PasswordPrompt {
         var usual = termios()
         guard terminal >= 0, tcgetattr(terminal, &usual) == 0 else {
             if terminal >= 0 { close(terminal) }
-            throw CommandFailure.usage("there is no terminal to ask for the password")
+            throw CommandFailure.usage("cannot prompt for the password without a terminal")
         }
         defer { close(terminal) }
-        // Ctrl-C comes as a letter, too: a signal would leave the terminal without an echo.
+        // Read Ctrl-C as a character, because its signal would exit with echo still disabled.
         var silent = usual
         silent.c_lflag &= ~tcflag_t(ECHO | ICANON | ISIG)
         tcsetattr(terminal, TCSAFLUSH, &silent)
@@ -32,17 +32,17 @@ package enum PasswordPrompt {
         return String(rawBytes: text)
     }
 
-    /// Asks twice: nobody sees what they type.
+    /// Prompts twice, to catch typing errors.
     package static func askForNew(of user: String) throws(CommandFailure) -> String {
         let first = try ask("Password of \(user): ")
         guard !first.isEmpty else { throw CommandFailure.usage("the password is empty") }
         guard try ask("Type password of \(user) again for confirmation: ") == first else {
-            throw CommandFailure.usage("the passwords are different; nothing was changed")
+            throw CommandFailure.usage("the passwords do not match; nothing was changed")
         }
         return first
     }
 
-    /// What is typed up to the line's end; nil after Ctrl-C.
+    /// Reads one line. Returns nil after Ctrl-C.
     private static func line(_ terminal: Int32) throws(CommandFailure) -> [UInt8]? {
         var text: [UInt8] = []
         while true {
@@ -54,7 +54,7 @@ package enum PasswordPrompt {
                 case interrupt: return nil
                 case end: if text.isEmpty { throw nothing }
                 case backspace, erase:
-                    // A letter may have several bytes.
+                    // Erase all bytes of a multibyte character.
                     while let last = text.popLast(), last & 0xc0 == 0x80 {}
                 case clear: text = []
                 default: text.append(byte)
@@ -63,5 +63,5 @@ package enum PasswordPrompt {
         }
     }
 
-    private static var nothing: CommandFailure { .usage("no password was typed") }
+    private static var nothing: CommandFailure { .usage("no password was entered") }
 }

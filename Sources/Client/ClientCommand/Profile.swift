@@ -2,15 +2,14 @@ import Glibc
 import KVClient
 import Settings
 
-/// A file that says which servers are meant and who one is to them, so that nobody types it twice: a line
-/// for each flag, `endpoints: https://10.0.0.1:2379`. Lines of a shell (`export ETCDCTL_ENDPOINTS=…`) do as
-/// well.
+/// A file of saved connection settings, with one line per flag: `endpoints: https://10.0.0.1:2379`.
+/// Shell syntax (`export ETCDCTL_ENDPOINTS=…`) is accepted too.
 package struct Profile {
     /// Flags that a profile may hold.
     private static let flags = [
         "endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password",
     ]
-    /// Those that name a file.
+    /// The flags whose value is a file path.
     private static let files: Set<String> = ["cacert", "cert", "key"]
     private static let usualName = "default"
     private static let ending = ".conf"
@@ -18,7 +17,7 @@ package struct Profile {
     private let path: String
     private var lines: [String: (number: Int, text: String)] = [:]
 
-    /// What the file says of a flag.
+    /// The profile's value for a flag.
     package subscript(flag: String) -> UsualSettings.Setting? {
         lines[flag].flatMap { line in
             line.text.isEmpty
@@ -28,7 +27,7 @@ package struct Profile {
         }
     }
 
-    /// Reads the profile of a name, or of a path; without either `default`, which needn't be there.
+    /// Loads a profile by name or path. Without either, loads `default` if it exists.
     package static func load(
         _ name: String?, environment: (String) -> String? = UsualSettings.environment
     ) throws(KVClientError) -> Profile? {
@@ -40,8 +39,8 @@ package struct Profile {
             path = "\(folder)/\(name ?? usualName)\(ending)"
         } else if let name {
             throw mistake(
-                "there is no profile \(name): neither HOME nor XDG_CONFIG_HOME is set",
-                "give a file's path to --profile")
+                "cannot locate the profile \(name): neither HOME nor XDG_CONFIG_HOME is set",
+                "pass the path of the file to --profile")
         } else {
             return nil
         }
@@ -50,7 +49,7 @@ package struct Profile {
             let reason = errno
             guard name != nil || reason != ENOENT && reason != ENOTDIR else { return nil }
             throw mistake(
-                "can't read the profile \(path): \(String(cString: strerror(reason)))",
+                "cannot read the profile \(path): \(String(cString: strerror(reason)))",
                 remedy(for: folder, besides: path))
         }
         let profile: Profile
@@ -58,11 +57,11 @@ package struct Profile {
             profile = try Profile(
                 path: path, bytes: try FileIO.read(path), environment: environment)
         } catch {
-            throw mistake(error.text, "mend the file, or leave out what it says")
+            throw mistake(error.text, "correct or remove that line")
         }
         guard !profile.holdsPassword || status.st_mode & 0o077 == 0 else {
             throw mistake(
-                "\(path) holds a password, and other users can read it",
+                "\(path) contains a password and is readable by other users",
                 "run: chmod 600 \(path.shellQuoted)")
         }
         return profile
@@ -95,18 +94,18 @@ package struct Profile {
         let line = line.trimmed
         guard !line.isEmpty, !line.hasPrefix("#") else { return }
         guard let separator = line.firstIndex(where: { $0 == ":" || $0 == "=" }) else {
-            throw .usage("\(path):\(number): \"\(line)\" isn't of the form NAME: VALUE")
+            throw .usage("\(path):\(number): \"\(line)\" is not of the form NAME: VALUE")
         }
         let name = Self.flag(String(line[..<separator]))
         guard Self.flags.contains(name) else {
             let nearest = NearestName.find(name, among: Self.flags)
             throw .usage(
-                "\(path):\(number): there is no setting \(name); "
-                    + (nearest.map { "is it \($0)?" }
-                        ?? "a profile has \(Self.flags.joined(separator: ", "))"))
+                "\(path):\(number): unknown setting \(name); "
+                    + (nearest.map { "did you mean \($0)?" }
+                        ?? "valid settings are \(Self.flags.joined(separator: ", "))"))
         }
         guard lines[name] == nil else {
-            throw .usage("\(path):\(number): \(name) stands there twice")
+            throw .usage("\(path):\(number): \(name) is set twice")
         }
         var value = String(line[line.index(after: separator)...]).trimmed
         for quote in ["\"", "'"] where value.count > 1 && value.hasPrefix(quote) {
@@ -115,7 +114,8 @@ package struct Profile {
         lines[name] = (number, Self.files.contains(name) ? file(value, environment) : value)
     }
 
-    /// `export ETCDCTL_CA_CERT`, `--cacert` and `cacert` mean the same.
+    /// Normalizes a setting's name: `export ETCDCTL_CACERT`, `--cacert` and `cacert` are
+    /// equivalent.
     private static func flag(_ name: String) -> String {
         var name = name.trimmed.lowercased().replacing("_", with: "-")
         for prefix in ["export ", "martlet-", "etcdctl-", "--"] where name.hasPrefix(prefix) {
@@ -124,7 +124,8 @@ package struct Profile {
         return name
     }
 
-    /// A file's path means the same wherever somebody stands: it is seen from the profile's folder.
+    /// Resolves a path against the profile's directory, so that it does not depend on the working
+    /// directory.
     private func file(_ text: String, _ environment: (String) -> String?) -> String {
         if text.hasPrefix("~/"), let home = environment("HOME") {
             return home + text.dropFirst()
@@ -135,10 +136,10 @@ package struct Profile {
         return path[...slash] + text
     }
 
-    // MARK: - Where they are
+    // MARK: - Profile directory
 
     private static func folder(_ environment: (String) -> String?) -> String? {
-        // A relative path there has no meaning, by the convention that names the variable.
+        // The XDG specification says to ignore a relative path.
         if let folder = environment("XDG_CONFIG_HOME"), folder.hasPrefix("/") {
             return folder + "/martlet"
         }
@@ -158,8 +159,8 @@ package struct Profile {
             }
         }
         return names.isEmpty
-            ? "write that file, with a line such as: endpoints: http://127.0.0.1:2379"
-            : "there is \(names.sorted().joined(separator: ", "))"
+            ? "create that file with a line such as: endpoints: http://127.0.0.1:2379"
+            : "available profiles: \(names.sorted().joined(separator: ", "))"
     }
 
     private static func mistake(_ cause: String, _ remedy: String) -> KVClientError {

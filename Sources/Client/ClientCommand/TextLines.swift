@@ -1,9 +1,9 @@
 import Glibc
 
-/// The lines of a text as people save it: in UTF-8 with or without a byte-order mark, or in UTF-16
-/// as PowerShell and Notepad write it, with line ends of any age.
+/// Reads lines from UTF-8, with or without a byte-order mark, or from UTF-16 as PowerShell and
+/// Notepad write it. Lines can end in LF, CRLF or CR.
 ///
-/// A line is handed out as soon as it is there, so that somebody may type the text.
+/// Each line is returned as soon as it is complete, so interactive input works.
 package struct TextLines {
     private enum Encoding {
         case utf8
@@ -13,25 +13,25 @@ package struct TextLines {
     private static let lineFeed = UInt8(ascii: "\n")
     private static let carriageReturn = UInt8(ascii: "\r")
 
-    /// More bytes; none at the end.
+    /// Returns the next bytes, or none at the end of the input.
     private let read: () throws(CommandFailure) -> [UInt8]
-    /// Nil until the first bytes have told.
+    /// Nil until enough bytes have arrived to detect it.
     private var encoding: Encoding?
-    /// Bytes that aren't decoded yet: the beginning, or a part of a character.
+    /// Undecoded bytes: the start of the input, or an incomplete character.
     private var raw: [UInt8] = []
-    /// UTF-8 that no line has taken yet.
+    /// Decoded UTF-8 that has not been returned yet.
     private var text: [UInt8] = []
     private var isAtEnd = false
-    /// The last line ended with a carriage return; a line feed behind it belongs to that.
+    /// The last line ended in CR, so a following LF belongs to the same line ending.
     private var skipsLineFeed = false
 
     package init(_ read: @escaping () throws(CommandFailure) -> [UInt8]) {
         self.read = read
     }
 
-    /// A whole text as a program wants it: in UTF-8, with line feeds.
+    /// Converts a whole text to UTF-8 with LF line endings.
     ///
-    /// - Parameter name: what the text is called in errors.
+    /// - Parameter name: identifies the text in errors.
     package static func text(
         _ bytes: [UInt8], of name: String
     ) throws(CommandFailure) -> String {
@@ -43,7 +43,7 @@ package struct TextLines {
         var text: [UInt8] = []
         while let line = try lines.next() { text += line + [lineFeed] }
         guard let whole = String(validating: text, as: UTF8.self) else {
-            throw .usage("\(name) isn't UTF-8; save it as UTF-8")
+            throw .usage("\(name) is not UTF-8; save it as UTF-8")
         }
         return whole
     }
@@ -55,7 +55,7 @@ package struct TextLines {
         }
     }
 
-    /// The next line without its end, or nil.
+    /// The next line without its line ending, or nil at the end of the input.
     package mutating func next() throws(CommandFailure) -> [UInt8]? {
         while true {
             if skipsLineFeed, let first = text.first {
@@ -82,7 +82,7 @@ package struct TextLines {
 
     private mutating func decode() throws(CommandFailure) {
         if encoding == nil {
-            // Three bytes tell, or as many as there are.
+            // Detection needs three bytes, unless the input or the line ends earlier.
             guard raw.count >= 3 || isAtEnd || raw.last == Self.lineFeed else { return }
             encoding = detect()
         }
@@ -95,7 +95,8 @@ package struct TextLines {
         }
     }
 
-    /// Takes the mark off, if there is one. Text without a mark begins with an ASCII character.
+    /// Detects the encoding and strips a byte-order mark. Without a mark, the first character is
+    /// assumed to be ASCII.
     private mutating func detect() -> Encoding {
         if raw.starts(with: [0xef, 0xbb, 0xbf]) {
             raw.removeFirst(3)
@@ -116,15 +117,15 @@ package struct TextLines {
             let (first, second) = (UInt16(raw[position]), UInt16(raw[position + 1]))
             units.append(isLittleEndian ? second << 8 | first : first << 8 | second)
         }
-        // Half a character waits for the other half.
+        // Keep a lead surrogate until its trail arrives.
         if let last = units.last, UTF16.isLeadSurrogate(last), !isAtEnd { units.removeLast() }
         guard let decoded = String(validating: units, as: UTF16.self) else {
-            throw .usage("the text begins as UTF-16, but isn't; save it as UTF-8")
+            throw .usage("the input starts as UTF-16 but is not valid UTF-16; save it as UTF-8")
         }
         text += Array(decoded.utf8)
         raw.removeFirst(units.count * 2)
         guard !isAtEnd || raw.isEmpty else {
-            throw .usage("the text is UTF-16 and ends in the middle of a character")
+            throw .usage("the UTF-16 input ends in the middle of a character")
         }
     }
 }

@@ -1,11 +1,11 @@
 import Glibc
 import Settings
 
-/// What holds for a flag that isn't typed: an environment variable, ours or else etcdctl's, and behind both
-/// the profile.
+/// The defaults for omitted flags. The order of precedence is `MARTLET_*` variables, `ETCDCTL_*`
+/// variables, then the profile.
 package struct UsualSettings {
     package struct Setting {
-        /// Where it stands, for messages.
+        /// The variable or profile line that set it, for error messages.
         package let source: String
         package let text: String
         var isInProfile = false
@@ -21,7 +21,7 @@ package struct UsualSettings {
         self.profile = profile
     }
 
-    /// What holds for a flag; nil if nothing does. Empty text is none, as for etcdctl.
+    /// A flag's default, or nil. An empty variable is treated as unset, as in etcdctl.
     package subscript(flag: String) -> Setting? {
         for variable in Self.variables(for: flag) {
             if let text = environment(variable), !text.isEmpty {
@@ -35,7 +35,7 @@ package struct UsualSettings {
         prefixes.map { $0 + flag.uppercased().replacing("-", with: "_") }
     }
 
-    /// A variable of this process.
+    /// Reads an environment variable.
     package static func environment(_ name: String) -> String? {
         getenv(name).map { String(rawCString: $0) }
     }

@@ -3,11 +3,11 @@ import HTTP2
 import NIOCore
 
 extension ConnectionPool {
-    /// Makes a call of one message each way, once.
+    /// Sends one unary request, without retries.
     ///
     /// - Parameters:
-    ///   - timeout: until the answer.
-    ///   - patience: until there is a connection.
+    ///   - timeout: the limit for the whole request.
+    ///   - waitLimit: the limit for connecting.
     nonisolated func exchange(
         _ method: RPCMethod, _ message: [UInt8], token: String? = nil, effect: CallEffect,
         at index: Int, timeout: Duration, patience: Duration
@@ -21,7 +21,7 @@ extension ConnectionPool {
         }
         let remaining = timeout - (ContinuousClock.now - started)
         var metadata = token.map { [(name: "token", value: $0)] } ?? []
-        // Otherwise a server that is cut off from the others would keep us waiting.
+        // Without this, a member in a minority partition would block the request indefinitely.
         if method.mayWaitLong { metadata.append(("hasleader", "true")) }
         if let reason, effect == .writes { metadata.append(("martlet-reason", reason)) }
         let request = GRPCRequest(
@@ -30,8 +30,8 @@ extension ConnectionPool {
         do {
             return try await connection.unary(request, message)
         } catch {
-            // A server that was silent for so long may be frozen: it has to answer a new connection
-            // before it gets more.
+            // A server that did not respond may be frozen. Send it nothing more until it has
+            // responded on a new connection.
             if error.reach != .answered,
                 [.unavailable, .deadlineExceeded].contains(error.status.code)
             {

@@ -6,7 +6,7 @@ import NIOPosix
 import SecureTransport
 import Synchronization
 
-/// One connection per endpoint, made when it is needed.
+/// Holds one connection per endpoint, opened on demand.
 actor ConnectionPool {
     private enum Slot {
         case empty
@@ -14,25 +14,25 @@ actor ConnectionPool {
         case open(GRPCClientConnection)
     }
 
-    /// Largest message taken from a server: what etcd's own clients accept, less the sign bit.
+    /// The largest response accepted: half the limit of etcd's own clients.
     private static let maximumMessageBytes = 1 << 30
-    /// A silent server is asked for a sign of life after this long; etcd forbids less than 5 s.
+    /// The idle time before a keepalive ping. etcd rejects intervals below 5 s.
     private static let keepaliveIntervalNanoseconds: Int64 = 6_000_000_000
     private static let keepaliveTimeoutNanoseconds: Int64 = 4_000_000_000
 
     nonisolated let endpoints: [Endpoint]
-    /// What every change is given, as its header has it.
+    /// The reason sent with every write, encoded as a header value.
     nonisolated let reason: String?
     private let logger: Logger?
     private let dialTimeout: Duration
     private let userAgent: String
     private let tls: KVClientTLS
-    /// Made for the first endpoint that needs it.
+    /// Created when the first TLS endpoint is dialed.
     private var tlsSource: TLSSource?
     private let eventLoops: any EventLoopGroup
     private var slots: [Slot]
     private var isShutDown = false
-    /// The endpoint that calls go to first.
+    /// The endpoint that requests try first.
     private(set) var preferred = 0
 
     init(_ configuration: KVClientConfiguration, eventLoops: any EventLoopGroup) {
@@ -46,9 +46,9 @@ actor ConnectionPool {
         slots = Array(repeating: .empty, count: configuration.endpoints.count)
     }
 
-    /// The open connection to an endpoint, or a new one.
+    /// Returns the open connection to an endpoint, or dials a new one.
     ///
-    /// - Parameter patience: how long to wait for it, if that is less than the dial timeout.
+    /// - Parameter waitLimit: a shorter limit than the dial timeout for this caller's wait.
     func connection(
         _ index: Int, patience: Duration? = nil
     ) async throws(KVClientError) -> GRPCClientConnection {
@@ -69,7 +69,7 @@ actor ConnectionPool {
                 try await Self.dial(endpoint, material, configuration, timeout, on: eventLoops)
             }
             slots[index] = .dialing(task)
-            // Whoever waits may have gone when it fails.
+            // Observe the result here, because all waiters may have given up before the dial fails.
             Task {
                 switch await task.result {
                 case .success: logger?.debug("connected", metadata: ["endpoint": "\(endpoint)"])
@@ -104,7 +104,7 @@ actor ConnectionPool {
         if case .dialing(task) = slots[index] { slots[index] = .empty }
     }
 
-    /// Forgets a connection that failed a call; what still runs on it may end.
+    /// Removes a connection on which a request failed. Its other requests are allowed to finish.
     func discard(_ connection: GRPCClientConnection, _ index: Int) {
         guard case .open(let current) = slots[index], current === connection else { return }
         logger?.debug("connection dropped", metadata: ["endpoint": "\(endpoints[index])"])
@@ -112,7 +112,7 @@ actor ConnectionPool {
         connection.drain()
     }
 
-    /// Calls go to this endpoint first from now on.
+    /// Makes requests try this endpoint first.
     func prefer(_ index: Int) {
         guard index != preferred else { return }
         logger?.info("switched endpoint", metadata: ["endpoint": "\(endpoints[index])"])
@@ -140,7 +140,7 @@ actor ConnectionPool {
             keepaliveTimeoutNanoseconds: Self.keepaliveTimeoutNanoseconds)
     }
 
-    /// What an endpoint's connection is secured with; nil if it is plain.
+    /// The TLS material for an endpoint; nil for plaintext.
     private func material(_ endpoint: Endpoint) throws(KVClientError) -> TLSMaterial? {
         guard endpoint.isSecure ?? tls.isGiven else { return nil }
         if let tlsSource { return tlsSource.current }
@@ -155,8 +155,8 @@ actor ConnectionPool {
         }
     }
 
-    /// Connects and waits for the server's first sign of life: what is sent to a frozen server
-    /// would be carried out when it wakes.
+    /// Connects and waits for the server's first frame. A request sent to a frozen server would be
+    /// executed whenever that server resumes.
     private static func dial(
         _ endpoint: Endpoint, _ material: TLSMaterial?, _ configuration: GRPCClientConfiguration,
         _ timeout: TimeAmount, on eventLoops: any EventLoopGroup
@@ -190,7 +190,7 @@ actor ConnectionPool {
         return connection
     }
 
-    /// Why TLS failed, to be told instead of what follows from it.
+    /// The TLS failure, which is reported instead of the connection error that follows it.
     private final class LastFailure: Sendable {
         private let failure = Mutex<TLSFailure?>(nil)
 
@@ -201,7 +201,7 @@ actor ConnectionPool {
         }
     }
 
-    /// The server ended the connection before it had said anything.
+    /// The server closed the connection before sending anything.
     private struct SilentEnd: Error {
         var isSecure: Bool
         var error: any Error
@@ -209,33 +209,33 @@ actor ConnectionPool {
 
     private func dialError(_ error: any Error, _ endpoint: Endpoint) -> KVClientError {
         let cause: String
-        var remedy = "is kvserver running there?"
+        var remedy = "check that kvserver is running there"
         switch error {
         case let failure as NIOConnectionError:
-            // That this machine lacks one of the name's address families is the least useful cause.
+            // Prefer any other error to an address family that this host does not support.
             let relevant = failure.connectionErrors.first {
                 ![EAFNOSUPPORT, EADDRNOTAVAIL].contains(($0.error as? IOError)?.errnoCode)
             }
             if let first = relevant ?? failure.connectionErrors.first {
                 cause = Self.text(first.error)
             } else {
-                cause = "the host name \"\(failure.host)\" can't be resolved"
+                cause = "cannot resolve the host name \"\(failure.host)\""
                 remedy = "check the endpoint"
             }
         case let failure as TLSFailure:
             cause = failure.description
-            remedy = "check the files for TLS, and the name in the endpoint"
+            remedy = "check the TLS files and the endpoint's host name"
         case let end as SilentEnd:
             cause = Self.text(end.error)
             remedy =
                 end.isSecure
-                ? "its log says why; it may turn down this client's certificate"
-                : "is kvserver running there? If it speaks TLS, write https:// in front"
+                ? "check the server's log; it may have rejected this client's certificate"
+                : "check that kvserver is running there, and use https:// if it serves TLS"
             remedy += ". If it is still starting, /readyz gives the reason"
         default: cause = Self.text(error)
         }
         return KVClientError(
-            .unreachable, endpoint: endpoint.description, cause: "no connection: \(cause)",
+            .unreachable, endpoint: endpoint.description, cause: "cannot connect: \(cause)",
             remedy: remedy)
     }
 
@@ -244,7 +244,7 @@ actor ConnectionPool {
         case let error as IOError: String(cString: strerror(error.errnoCode))
         case let error as GRPCCallError: error.status.message
         case ChannelError.connectTimeout(let time):
-            "no answer within \(time.nanoseconds / 1_000_000) ms"
+            "no response within \(time.nanoseconds / 1_000_000) ms"
         default: "\(error)"
         }
     }

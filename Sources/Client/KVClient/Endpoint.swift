@@ -1,20 +1,20 @@
 import Settings
 
-/// Where a server listens.
+/// The address of a server.
 public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     /// The port that etcd clients use by default.
     public static let defaultPort = 2_379
 
-    /// A name or an address; IPv6 addresses without brackets.
+    /// A host name or an IP address. IPv6 addresses have no brackets.
     public let host: String
     /// The TCP port.
     public let port: Int
-    /// Whether it is reached over TLS, by `https://` or `http://` in front; nil if there was neither.
+    /// True for `https://`, false for `http://`, and nil if the endpoint has no scheme.
     public let isSecure: Bool?
-    /// As it was written, without quotes and spaces around it.
+    /// The original text, without surrounding quotes and spaces.
     public let description: String
 
-    /// Reads `host:port`, `http://host:port`, `https://host:port`, `[::1]:port`, or a host alone.
+    /// Parses `host:port`, `http://host:port`, `https://host:port`, `[::1]:port`, or a bare host.
     public init(_ text: String) throws(KVClientError) {
         let address: ServerAddress
         do {
@@ -23,7 +23,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
             throw Self.invalid(text, error.reason)
         }
         guard address.port != 0 else {
-            throw Self.invalid(text, "the port is no number from 1 to 65535")
+            throw Self.invalid(text, "the port must be a number from 1 to 65535")
         }
         host = address.host
         port = address.port ?? Self.defaultPort
@@ -31,7 +31,7 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         description = SettingText.value(text)
     }
 
-    /// Reads a list separated by commas.
+    /// Parses a comma-separated list.
     public static func list(_ text: String) throws(KVClientError) -> [Endpoint] {
         var endpoints: [Endpoint] = []
         for part in SettingText.list(text) {
@@ -43,12 +43,12 @@ public struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         return endpoints
     }
 
-    /// What `:authority` says.
+    /// The value of the `:authority` header.
     var authority: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
     private static func invalid(_ text: String, _ reason: String) -> KVClientError {
         KVClientError(
-            .invalidEndpoint, cause: "\"\(text)\" is no endpoint: \(reason)",
+            .invalidEndpoint, cause: "\"\(text)\" is not a valid endpoint: \(reason)",
             remedy: "write it as http://HOST:PORT or https://HOST:PORT")
     }
 }

@@ -1,30 +1,31 @@
-/// What one hears who follows a range of keys.
+/// An element of a `FollowedRange`.
 public enum RangeNotice: Equatable, Sendable {
-    /// All keys as they are now: at the start, and again when changes can't be told one by one, because the
-    /// history was compacted or the cluster was made anew.
+    /// The current contents of the range. This comes first, and again whenever individual changes
+    /// are unavailable because the history was compacted or the cluster was rebuilt.
     case state([Etcd.KeyValue], revision: Int64)
-    /// Changes since the last notice, in order; a revision is never split.
+    /// The changes since the last update, in order. A revision is never split across updates.
     case changes([Etcd.Event], revision: Int64)
-    /// No server answers, so what is known may be old. It goes on by itself.
+    /// No endpoint is reachable, so the known state may be stale. The client keeps retrying.
     case interrupted(KVClientError)
-    /// A server answers again; nothing was missed.
+    /// The connection is restored, and no change was missed.
     case resumed
 }
 
-/// A range of keys with all that happens to it: `for try await notice in client.follow(.prefix("config/"))`.
+/// The contents of a key range, followed by its changes: `for try await update in
+/// client.follow(.prefix("config/"))`.
 ///
-/// The loop outlives lost connections and servers. It ends when its task is cancelled, and throws what no
-/// repetition can mend, such as a missing right.
+/// The sequence survives connection and server failures. It ends when its task is cancelled, and
+/// throws errors that a retry cannot fix, such as a missing permission.
 public struct FollowedRange: AsyncSequence, Sendable {
     fileprivate let client: KVClient
     fileprivate let range: KeyRange
 
-    /// One reader's place.
+    /// One consumer's position in the sequence.
     public struct Iterator: AsyncIteratorProtocol {
 
         private let client: KVClient
         private let range: KeyRange
-        /// Nil until the state is read.
+        /// Nil until the initial state has been read.
         private var watch: Watch?
         private var isInterrupted = false
         private var backoff = Backoff()
@@ -34,7 +35,7 @@ public struct FollowedRange: AsyncSequence, Sendable {
             range = followed.range
         }
 
-        /// The next notice; nil if the task is cancelled.
+        /// The next update; nil if the task is cancelled.
         public mutating func next() async throws(KVClientError) -> RangeNotice? {
             while !Task.isCancelled {
                 do throws(KVClientError) {
@@ -80,12 +81,12 @@ public struct FollowedRange: AsyncSequence, Sendable {
 
     }
 
-    /// Begins to follow.
+    /// Starts following the range.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
 }
 
 extension KVClient {
-    /// Tells the keys of a range, and then everything that happens to them.
+    /// Returns the current contents of a range, followed by its changes.
     public func follow(_ range: KeyRange) -> FollowedRange {
         FollowedRange(client: self, range: range)
     }

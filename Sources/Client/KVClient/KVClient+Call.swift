@@ -1,14 +1,15 @@
 import EtcdWire
 import HTTP2
 import NIOCore
+import Settings
 import SwiftProtobuf
 
 extension KVClient {
-    /// Makes a call of one message each way, at the endpoint that answered last or at the others.
+    /// Sends a unary request to the preferred endpoint, and fails over to the others.
     ///
     /// - Parameters:
-    ///   - effect: whether the call may be repeated.
-    ///   - endpoint: the index of the only endpoint to ask; nil for any.
+    ///   - effect: decides whether the request can be retried.
+    ///   - endpoint: the index of the only endpoint to use; nil for any.
     func call<Response: Message>(
         _ method: RPCMethod, _ request: some Message, effect: CallEffect, at endpoint: Int? = nil,
         timeout: Duration? = nil
@@ -27,10 +28,12 @@ extension KVClient {
             for (position, index) in order.enumerated() {
                 let remaining = deadline - .now
                 guard remaining > .zero, !Task.isCancelled else { break }
-                // A read leaves time for another endpoint, in case that this one is frozen.
+                // A read reserves half of its time for another endpoint, in case this one is
+                // frozen.
                 let share = effect == .reads && order.count > 1 ? remaining / 2 : remaining
                 do {
-                    // Silent servers together leave time for those behind them.
+                    // Divide the dial time, so that unresponsive endpoints cannot use up the share
+                    // of later ones.
                     let answer = try await attempt(
                         method, message, effect: effect, at: index, timeout: share,
                         patience: remaining / (order.count - position))
@@ -51,7 +54,7 @@ extension KVClient {
             }
             if Task.isCancelled { throw .cancelledByCaller }
             var failure = lastError ?? timedOut(effect)
-            // A retry that ran out of time says less than the refusal before it.
+            // An earlier rejection is more informative than the timeout of its retry.
             if failure.kind == .timedOut, let earlierFailure { failure = earlierFailure }
             earlierFailure = failure
             let pause = backoff.next()
@@ -67,8 +70,9 @@ extension KVClient {
 
     private func timedOut(_ effect: CallEffect) -> KVClientError {
         KVClientError(
-            .timedOut, cause: "no answer within \(configuration.commandTimeout)",
-            remedy: "raise the timeout, or look at the server's log")
+            .timedOut,
+            cause: "no response within \(GoDuration.text(rounding: configuration.commandTimeout))",
+            remedy: "raise the timeout, or check the server's log")
     }
 
     private func decode<Response: Message>(
@@ -85,7 +89,7 @@ extension KVClient {
         do {
             return try message.serializedBytes()
         } catch {
-            preconditionFailure("a message without required fields can't be encoded: \(error)")
+            preconditionFailure("cannot encode a message that has no required fields: \(error)")
         }
     }
 
@@ -97,19 +101,19 @@ extension KVClient {
         } catch {
             throw KVClientError(
                 .invalidAnswer, endpoint: endpoint.description,
-                cause: "the answer is no valid message: \(error)",
-                remedy: "is this an etcd v3 server?")
+                cause: "cannot decode the response: \(error)",
+                remedy: "check that the endpoint serves the etcd v3 API")
         }
     }
 }
 
-/// Growing pauses between tries, spread so that many clients don't come back at the same moment.
+/// Exponential backoff with jitter, so that many clients do not retry at the same time.
 struct Backoff {
     private static let firstMilliseconds = 50.0
     private static let lastMilliseconds = 1_000.0
     private var milliseconds = firstMilliseconds
 
-    /// The next pause.
+    /// Returns the next delay.
     mutating func next() -> Duration {
         defer { milliseconds = min(milliseconds * 2, Self.lastMilliseconds) }
         return .milliseconds(milliseconds * Double.random(in: 0.75...1.25))

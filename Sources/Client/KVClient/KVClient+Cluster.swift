@@ -5,12 +5,14 @@ import FoundationEssentials
 import HTTP2
 
 extension KVClient {
-    /// The endpoints, in configured order; calls about one member take an index into it.
+    /// The endpoints, in configured order. Requests for a single member take an index into this
+    /// list.
     public var endpoints: [Endpoint] { configuration.endpoints }
 
-    /// The cluster's members.
+    /// Lists the cluster's members.
     ///
-    /// - Parameter linearizable: ask the leader, instead of what one member knows.
+    /// - Parameter linearizable: whether the leader must confirm the list. Otherwise it may be
+    ///   stale.
     public func memberList(
         linearizable: Bool = true
     ) async throws(KVClientError) -> Etcd.MemberListResponse {
@@ -19,9 +21,9 @@ extension KVClient {
         return try await call(.memberList, request, effect: .reads)
     }
 
-    /// Adds a member, which is to be started at these peer URLs.
+    /// Adds a member, which must then be started with these peer URLs.
     ///
-    /// - Parameter isLearner: whether it stays without a vote until it is promoted.
+    /// - Parameter isLearner: whether the member has no vote until it is promoted.
     public func memberAdd(
         peerURLs: [String], isLearner: Bool = false
     ) async throws(KVClientError) -> Etcd.MemberAddResponse {
@@ -31,14 +33,14 @@ extension KVClient {
         return try await call(.memberAdd, request, effect: .writes)
     }
 
-    /// Removes a member for good.
+    /// Removes a member permanently.
     public func memberRemove(id: UInt64) async throws(KVClientError) -> Etcd.MemberRemoveResponse {
         var request = Etcdserverpb_MemberRemoveRequest()
         request.id = id
         return try await call(.memberRemove, request, effect: .writes)
     }
 
-    /// Says where a member's peers reach it from now on.
+    /// Changes a member's peer URLs.
     public func memberUpdate(
         id: UInt64, peerURLs: [String]
     ) async throws(KVClientError) -> Etcd.MemberUpdateResponse {
@@ -48,7 +50,7 @@ extension KVClient {
         return try await call(.memberUpdate, request, effect: .writes)
     }
 
-    /// Gives a learner its vote.
+    /// Promotes a learner to a voter.
     public func memberPromote(
         id: UInt64
     ) async throws(KVClientError) -> Etcd.MemberPromoteResponse {
@@ -57,7 +59,7 @@ extension KVClient {
         return try await call(.memberPromote, request, effect: .writes)
     }
 
-    /// Hands leadership to a voter. Only the leader does that: it is called at its endpoint.
+    /// Transfers leadership to a voter. `endpoint` must be the index of the current leader.
     public func moveLeader(to id: UInt64, at endpoint: Int) async throws(KVClientError) {
         var request = Etcdserverpb_MoveLeaderRequest()
         request.targetID = id
@@ -65,15 +67,15 @@ extension KVClient {
             .moveLeader, request, effect: .writes, at: endpoint)
     }
 
-    /// The state of the member at an endpoint.
+    /// Returns the status of the member at an endpoint.
     public func status(at endpoint: Int) async throws(KVClientError) -> Etcd.StatusResponse {
         try await call(.status, Etcdserverpb_StatusRequest(), effect: .reads, at: endpoint)
     }
 
-    /// Proves that the member at an endpoint serves linearizable reads, so that it reaches a leader
-    /// with a majority behind it.
+    /// Checks that the member at an endpoint serves linearizable reads, which shows that it reaches
+    /// a leader with a quorum.
     ///
-    /// - Returns: how long the read took.
+    /// - Returns: the latency of the read.
     public func checkHealth(at endpoint: Int) async throws(KVClientError) -> Duration {
         let started = ContinuousClock.now
         let request = Etcd.RangeRequest.keys(.key(Array("health".utf8)))
@@ -81,15 +83,16 @@ extension KVClient {
             let _: Etcd.RangeResponse = try await call(
                 .range, request, effect: .reads, at: endpoint)
         } catch {
-            // Rights are looked at when a majority has said that the answer is current.
+            // Permissions are checked after a quorum has confirmed the read, so a denial also
+            // proves health.
             guard error.kind == .refused(.permissionDenied) else { throw error }
         }
         return ContinuousClock.now - started
     }
 
-    /// The hash of the store of the member at an endpoint.
+    /// Returns the hash of the store of the member at an endpoint.
     ///
-    /// - Parameter revision: the revision to hash up to; 0 is the newest.
+    /// - Parameter revision: the last revision to include; 0 for the latest.
     public func hashKV(
         at endpoint: Int, revision: Int64 = 0
     ) async throws(KVClientError) -> Etcd.HashKVResponse {
@@ -98,12 +101,12 @@ extension KVClient {
         return try await call(.hashKV, request, effect: .reads, at: endpoint)
     }
 
-    /// The alarms that are on.
+    /// Lists the active alarms.
     public func alarms() async throws(KVClientError) -> Etcd.AlarmResponse {
         try await call(.alarm, Etcdserverpb_AlarmRequest(), effect: .reads)
     }
 
-    /// Takes all alarms back; the answer lists those that were on.
+    /// Disarms all alarms. The response lists those that were active.
     public func disarmAlarms() async throws(KVClientError) -> Etcd.AlarmResponse {
         var answer = try await alarms()
         for alarm in answer.alarms {
@@ -117,7 +120,8 @@ extension KVClient {
         return answer
     }
 
-    /// Has a member whose data is in doubt take over the leader's state. Martlet's own; etcd ignores it.
+    /// Makes a member with a corruption alarm replace its state with the leader's. This is a
+    /// Martlet extension, which etcd ignores.
     public func resyncMember(id: UInt64) async throws(KVClientError) {
         var request = Etcdserverpb_AlarmRequest()
         request.action = .UNRECOGNIZED(Self.resyncAction)
@@ -126,23 +130,23 @@ extension KVClient {
         let _: Etcd.AlarmResponse = try await call(.alarm, request, effect: .writes)
     }
 
-    /// A number that etcd's actions don't have.
+    /// An alarm action that etcd does not define.
     private static let resyncAction = 3
 
-    /// Defragments the member at an endpoint. Martlet has nothing to do; etcd does.
+    /// Defragments the member at an endpoint. This has an effect only on etcd.
     public func defragment(
         at endpoint: Int
     ) async throws(KVClientError) -> Etcd.DefragmentResponse {
         try await call(.defragment, Etcdserverpb_DefragmentRequest(), effect: .reads, at: endpoint)
     }
 
-    /// Downloads a snapshot from an endpoint and verifies the SHA-256 at its end.
+    /// Downloads a snapshot from an endpoint and verifies its trailing SHA-256.
     ///
     /// - Parameters:
     ///   - endpoint: an index into `endpoints`.
-    ///   - write: takes the bytes in order, the hash included; it must not be relied on before this
-    ///     method has returned.
-    /// - Returns: the number of bytes, hash included.
+    ///   - write: receives the bytes in order, including the hash. They are unverified until this
+    ///     method returns.
+    /// - Returns: the number of bytes, including the hash.
     public func snapshot(
         at endpoint: Int, _ write: ([UInt8]) throws -> Void
     ) async throws -> Int {
@@ -176,7 +180,7 @@ extension KVClient {
         guard verifier.isValid else {
             throw KVClientError(
                 .invalidAnswer, endpoint: name,
-                cause: "the snapshot's SHA-256 doesn't match its \(verifier.byteCount) bytes",
+                cause: "the snapshot's SHA-256 does not match its \(verifier.byteCount) bytes",
                 remedy: "download it again")
         }
         return verifier.byteCount
@@ -184,7 +188,7 @@ extension KVClient {
 }
 
 extension Etcd.StatusResponse {
-    /// What a member of Martlet's adds to etcd's answer; of another server it says nothing.
+    /// Martlet's extensions to etcd's status. Empty for other servers.
     public var report: MemberDetails {
         (try? MemberDetails(decoding: [UInt8](unknownFields.data)[...])) ?? MemberDetails()
     }
@@ -193,15 +197,15 @@ extension Etcd.StatusResponse {
 /// Checks that a stream of bytes ends with the SHA-256 of all bytes before it.
 public struct SnapshotVerifier: Sendable {
     private var hash = SHA256()
-    /// The last bytes, which may be the hash itself.
+    /// The trailing bytes, which are not hashed yet because they may be the hash.
     private var tail: [UInt8] = []
-    /// All bytes taken.
+    /// The number of bytes received so far.
     public private(set) var byteCount = 0
 
-    /// A verifier that has seen nothing.
+    /// Creates a verifier for a new stream.
     public init() {}
 
-    /// Takes the next bytes.
+    /// Adds the next bytes of the stream.
     public mutating func take(_ bytes: [UInt8]) {
         byteCount += bytes.count
         tail += bytes
@@ -211,7 +215,7 @@ public struct SnapshotVerifier: Sendable {
         tail.removeFirst(settled)
     }
 
-    /// True if the bytes so far end with the hash of those before.
+    /// Whether the bytes so far end with the hash of all preceding bytes.
     public var isValid: Bool {
         tail.count == SHA256.byteCount && hash.finalize().elementsEqual(tail)
     }

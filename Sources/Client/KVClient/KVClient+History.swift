@@ -1,24 +1,25 @@
-/// What a store still knows of the past of some keys.
+/// The uncompacted revision history of some keys.
 public struct KeyHistory: Equatable, Sendable {
-    /// Changes, oldest first. If there was a compaction the first may be older than it: then it is
-    /// the value that the compaction left.
+    /// The changes, oldest first. After a compaction, a key's first event can be older than the
+    /// compaction: it is the value that was current then.
     public var events: [Etcd.Event] = []
-    /// What happened before this revision is compacted; 0 if nothing is.
+    /// Changes before this revision are compacted; 0 if there was no compaction.
     public var compactedRevision: Int64 = 0
-    /// The store's revision when it was read.
+    /// The store's revision at the time of the read.
     public var revision: Int64 = 0
 }
 
 extension KVClient {
-    /// A server drops a question for its progress while a watch still reads the past.
+    /// Progress requests are repeated, because a server ignores them while the watch is catching
+    /// up.
     private static let pauseBetweenQuestions = Duration.milliseconds(20)
 
-    /// Reads a key's past, back to the last compaction.
+    /// Reads a key's revision history, back to the last compaction.
     public func history(of key: [UInt8]) async throws(KVClientError) -> KeyHistory {
         try await history(of: .key(key))
     }
 
-    /// Reads the past of some keys, back to the last compaction.
+    /// Reads a range's revision history, back to the last compaction.
     public func history(of range: KeyRange) async throws(KVClientError) -> KeyHistory {
         var history = KeyHistory()
         history.revision = try await self.range(.keys(.key(range.start))).header.revision
@@ -51,7 +52,7 @@ extension KVClient {
         return history
     }
 
-    /// What a compaction left of the keys, as events, if that is older.
+    /// The values that were current at the compaction revision and written before it, as events.
     private func past(
         _ range: KeyRange, before revision: Int64
     ) async throws(KVClientError) -> [Etcd.Event] {

@@ -3,19 +3,19 @@ import EtcdWire
 import FoundationEssentials
 import HTTP2
 
-/// What one program has at a time: a lock, or the leadership in an election. Both are the same queue.
+/// A held lock, or the leadership of an election. Both use the same queue of keys.
 public struct Hold: Equatable, Sendable {
     /// The lock's or election's name.
     public let name: [UInt8]
-    /// The key that stands for it, as long as it is held.
+    /// The key that exists while the lock is held.
     public let key: [UInt8]
-    /// Larger than that of everybody who held it before. Hand it to whatever the lock protects, and let that
-    /// refuse smaller ones: a program that was paused may believe in its lock for long after it was lost.
+    /// A number that increases with each holder. Pass it to the protected resource, which should
+    /// reject smaller ones: a paused process can keep working long after it has lost the lock.
     public let revision: Int64
-    /// The lease that it lives with.
+    /// The lease that the key is attached to.
     public let leaseID: Int64
 
-    /// For a transaction that may only happen while this is held.
+    /// A transaction condition that is true only while the lock is held.
     public var isHeld: Etcd.Compare {
         var condition = Etcd.Compare()
         condition.key = Data(key)
@@ -26,36 +26,38 @@ public struct Hold: Equatable, Sendable {
     }
 }
 
-/// The lock or leadership is gone while it was used, or may be.
+/// The lock or leadership was lost, or may have been lost, while it was in use.
 public struct HoldLost: Error, Equatable, Sendable, CustomStringConvertible {
     /// The lock's or election's name.
     public let name: [UInt8]
-    /// Why the lease couldn't be renewed in time; nil if somebody ended it.
+    /// Why the lease could not be renewed in time; nil if it was revoked or had expired.
     public let cause: KVClientError?
 
-    /// One line for humans.
+    /// A one-line message.
     public var description: String {
         let reason =
-            cause.map { "its lease wasn't renewed in time: \($0)" } ?? "its lease was ended"
+            cause.map { "its lease was not renewed in time: \($0)" }
+            ?? "its lease was revoked or has expired"
         return "\"\(String(decoding: name, as: UTF8.self))\" was lost: \(reason)"
     }
 }
 
 extension KVClient {
-    /// Runs something that only one program may do at a time.
+    /// Runs `body` while holding a distributed lock.
     ///
-    /// Waits its turn, first come, first served, however long that takes; cancel the task to give up. The lock
-    /// is released when `body` ends, and by itself within `ttlSeconds` if this program dies. Throws
-    /// `HoldLost`, and cancels `body`, when the lock is lost while `body` runs.
+    /// Waiters acquire the lock in FIFO order, without a timeout; cancel the task to give up. The
+    /// lock is released when `body` returns, or within `ttlSeconds` if the process dies. If the
+    /// lock is lost, this cancels `body` and throws `HoldLost`.
     ///
-    /// - Parameter value: what others read in the lock's key.
+    /// - Parameter value: the value of the lock's key, which other clients can read.
     public func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (Hold) async throws -> Value
     ) async throws -> Value {
         let asked = ContinuousClock.now
         let lease = try await leaseGrant(ttlSeconds: ttlSeconds)
-        // However this ends, even with a cancelled task, others shouldn't wait for the lease to expire.
+        // Revoke in a new task, so that waiters do not have to wait for the lease to expire even if
+        // this task is cancelled.
         func release() async { await Task { _ = try? await leaseRevoke(lease.id) }.value }
         do {
             let value = try await withThrowingTaskGroup(of: Value.self) { group in
@@ -80,7 +82,7 @@ extension KVClient {
         }
     }
 
-    /// Waits to be elected, and leads while `body` runs: as `withLock`, under the name that elections have.
+    /// Campaigns in an election, and runs `body` as the leader. Behaves like `withLock`.
     public func withLeadership<Value: Sendable>(
         of election: [UInt8], value: [UInt8], ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (Hold) async throws -> Value
@@ -88,7 +90,7 @@ extension KVClient {
         try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
     }
 
-    /// Says something else of the leader, to everybody who follows the election.
+    /// Replaces the value that the leader publishes to the election's observers.
     public func proclaim(_ value: [UInt8], as hold: Hold) async throws(KVClientError) {
         var request = V3electionpb_ProclaimRequest()
         request.leader.name = Data(hold.name)
@@ -99,13 +101,13 @@ extension KVClient {
         let _: V3electionpb_ProclaimResponse = try await call(.proclaim, request, effect: .writes)
     }
 
-    /// Who leads, or has the lock, and what it says of itself; nil for nobody.
+    /// The key and value of the leader or lock holder; nil if there is none.
     public func leader(of election: [UInt8]) async throws(KVClientError) -> Etcd.KeyValue? {
         try await front(Self.candidates(election)).kvs.first
     }
 
-    /// Tells who leads, and again whenever that changes or the leader says something else of itself; nil for
-    /// nobody. Ends when the task is cancelled.
+    /// Calls the closure with the current leader, and again whenever the leader or its value
+    /// changes. Nil means that there is no leader. Runs until the task is cancelled.
     public func followLeader(
         of election: [UInt8], _ tell: (Etcd.KeyValue?) async throws -> Void
     ) async throws {
@@ -134,7 +136,7 @@ extension KVClient {
         request.name = Data(name)
         request.lease = lease
         request.value = Data(value)
-        // With the same lease a repeated call finds its place in the queue again.
+        // A retry is safe: the same lease maps to the same place in the queue.
         let answer: V3electionpb_CampaignResponse = try await call(
             .campaign, request, effect: .reads, timeout: Self.longWait)
         return Hold(
@@ -143,7 +145,8 @@ extension KVClient {
 
     private static let longWait = Duration.seconds(365 * 86_400)
 
-    /// Renews a lease until it is gone, or may be: then it returns why. Throws when the task is cancelled.
+    /// Renews a lease until it is lost or may be lost, and returns the reason. Throws if the task
+    /// is cancelled.
     private func renewUntilLost(
         _ lease: Int64, _ grantedSeconds: Int64, since granted: ContinuousClock.Instant,
         _ name: [UInt8]
@@ -155,7 +158,8 @@ extension KVClient {
         while true {
             try await Task.sleep(for: min(pause, max(end - .now, .zero)))
             let asked = ContinuousClock.now
-            // The server counts from a later moment than we do, so that we stop before it lets others in.
+            // The client's TTL starts before the server's, so the client stops working before the
+            // server grants the lock to the next waiter.
             guard asked < end else { return HoldLost(name: name, cause: lastError) }
             do throws(KVClientError) {
                 let answer = try await leaseKeepAlive(lease, timeout: end - asked)

@@ -10,7 +10,7 @@ extension KVClient {
         try await call(.range, request, effect: .reads)
     }
 
-    /// Reads one key; nil if it doesn't exist.
+    /// Reads one key. Returns nil if it does not exist.
     public func get(_ key: [UInt8]) async throws(KVClientError) -> Etcd.KeyValue? {
         try await range(.keys(.key(key))).kvs.first
     }
@@ -18,12 +18,12 @@ extension KVClient {
     /// Reads the keys of a range in pages, all at one revision.
     ///
     /// - Parameters:
-    ///   - request: what to read; `limit` is the size of a page and must not be 0.
-    ///   - page: takes each page, together with the revision that was read.
+    ///   - request: the range to read. `limit` is the page size and must not be 0.
+    ///   - page: receives each page.
     public func pages(
         _ request: Etcd.RangeRequest, _ page: (Etcd.RangeResponse) async throws -> Void
     ) async throws {
-        precondition(request.limit > 0, "a page needs a limit")
+        precondition(request.limit > 0, "paging requires a limit above 0")
         var request = request
         while true {
             let response = try await range(request)
@@ -34,7 +34,7 @@ extension KVClient {
         }
     }
 
-    /// Reads several ranges in one step.
+    /// Reads several ranges at one revision.
     package func readTogether(
         _ ranges: [KeyRange]
     ) async throws(KVClientError) -> Etcd.TxnResponse {
@@ -47,7 +47,7 @@ extension KVClient {
         return try await txn(request)
     }
 
-    /// Reads all keys of a range as they are at one revision.
+    /// Reads all keys of a range at one revision.
     package func state(
         of range: KeyRange
     ) async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
@@ -58,7 +58,8 @@ extension KVClient {
         do {
             try await pages(request) { page in
                 pairs += page.kvs
-                // All pages are of the first one's revision; the store may be further by now.
+                // All pages are read at the first page's revision, although later headers may be
+                // newer.
                 if revision == 0 { revision = page.header.revision }
             }
         } catch {
@@ -67,7 +68,7 @@ extension KVClient {
         return (pairs, revision)
     }
 
-    /// Writes keys.
+    /// Writes one key, with all options of the API.
     public func put(_ request: Etcd.PutRequest) async throws(KVClientError) -> Etcd.PutResponse {
         try await call(.put, request, effect: .writes)
     }
@@ -91,14 +92,14 @@ extension KVClient {
         try await call(.deleteRange, request, effect: .writes)
     }
 
-    /// Runs a transaction. One that only reads may be repeated by the client.
+    /// Runs a transaction. The client retries it only if it is read-only or was never sent.
     public func txn(_ request: Etcd.TxnRequest) async throws(KVClientError) -> Etcd.TxnResponse {
         try await call(.txn, request, effect: request.isReadOnly ? .reads : .writes)
     }
 
-    /// Drops the history before a revision.
+    /// Discards the revision history before a revision.
     ///
-    /// - Parameter physical: wait until it is done.
+    /// - Parameter physical: whether to wait until the compaction has finished.
     public func compact(
         _ revision: Int64, physical: Bool = false
     ) async throws(KVClientError) -> Etcd.CompactionResponse {

@@ -6,8 +6,8 @@ extension KVClient {
     /// Grants a lease.
     ///
     /// - Parameters:
-    ///   - ttlSeconds: how long it lives without being renewed; the server may choose more.
-    ///   - id: the id; 0 lets the server choose.
+    ///   - ttlSeconds: the time to live without a renewal. The server may raise it.
+    ///   - id: the lease ID; 0 lets the server choose.
     public func leaseGrant(
         ttlSeconds: Int64, id: Int64 = 0
     ) async throws(KVClientError) -> Etcd.LeaseGrantResponse {
@@ -17,7 +17,7 @@ extension KVClient {
         return try await call(.leaseGrant, request, effect: .writes)
     }
 
-    /// Ends a lease; its keys are deleted.
+    /// Revokes a lease, which deletes the keys attached to it.
     public func leaseRevoke(
         _ id: Int64
     ) async throws(KVClientError) -> Etcd.LeaseRevokeResponse {
@@ -26,9 +26,9 @@ extension KVClient {
         return try await call(.leaseRevoke, request, effect: .writes)
     }
 
-    /// Renews a lease once. A renewal may be repeated without harm, so it fails over like a read.
+    /// Renews a lease once. Renewals are idempotent, so this fails over like a read.
     ///
-    /// - Returns: the answer; its TTL is 0 if the lease is gone.
+    /// - Returns: the response, whose TTL is 0 if the lease does not exist.
     public func leaseKeepAlive(
         _ id: Int64, timeout: Duration? = nil
     ) async throws(KVClientError) -> Etcd.LeaseKeepAliveResponse {
@@ -37,10 +37,10 @@ extension KVClient {
         return try await call(.leaseKeepAlive, request, effect: .reads, timeout: timeout)
     }
 
-    /// Reads a lease's remaining time.
+    /// Reads a lease's remaining time to live.
     ///
-    /// - Parameter keys: read its keys, too.
-    /// - Returns: the answer; its TTL is -1 if the lease is gone.
+    /// - Parameter keys: whether to list the attached keys too.
+    /// - Returns: the response, whose TTL is -1 if the lease does not exist.
     public func leaseTimeToLive(
         _ id: Int64, keys: Bool = false
     ) async throws(KVClientError) -> Etcd.LeaseTimeToLiveResponse {
@@ -50,7 +50,7 @@ extension KVClient {
         return try await call(.leaseTimeToLive, request, effect: .reads)
     }
 
-    /// All leases.
+    /// Lists all leases.
     public func leaseList() async throws(KVClientError) -> Etcd.LeaseLeasesResponse {
         try await call(.leaseLeases, Etcdserverpb_LeaseLeasesRequest(), effect: .reads)
     }

@@ -2,23 +2,23 @@ import EtcdMessages
 import EtcdWire
 import FoundationEssentials
 
-/// Changes that a cluster has kept, whatever was compacted.
+/// Entries of the cluster's change history, which outlives compaction.
 public struct KeptChanges: Equatable, Sendable {
-    /// By key, each key's newest first.
+    /// The changes, sorted by key and then newest first.
     public var changes: [Etcd.KeptChange] = []
-    /// Older changes than this revision may be gone; 0 if none are.
+    /// Changes before this revision may have been discarded; 0 if none were.
     public var beginning: Int64 = 0
-    /// The store's revision when they were read.
+    /// The store's revision at the time of the read.
     public var revision: Int64 = 0
 
-    /// None.
+    /// Creates an empty history.
     public init() {}
 }
 
-/// What a Martlet cluster remembers, and what it takes back by itself. Other etcd v3 servers refuse these
-/// calls.
+/// Martlet's extensions: change history, confirmed commits, last wills and validation. Other etcd
+/// v3 servers reject these requests.
 extension KVClient {
-    /// Reads the kept changes of a range.
+    /// Reads the change history of a range.
     public func keptChanges(_ range: KeyRange) async throws(KVClientError) -> KeptChanges {
         var kept = KeptChanges()
         var request = Martletpb_HistoryRequest()
@@ -34,11 +34,12 @@ extension KVClient {
         }
     }
 
-    /// The revision that the store had at a time; nil if it is unknown or ambiguous.
+    /// Returns the store's revision at a point in time; nil if it is unknown or ambiguous.
     ///
     /// - Parameters:
-    ///   - time: in milliseconds since 1970. Recent ones are known to the second, older ones less exactly.
-    ///   - range: keys that the caller may read.
+    ///   - time: milliseconds since 1970. The resolution is one second for recent times, and
+    ///     coarser for older ones.
+    ///   - range: any range that the caller has permission to read.
     public func revision(
         at time: UInt64, asking range: KeyRange
     ) async throws(KVClientError) -> Int64? {
@@ -57,7 +58,7 @@ extension KVClient {
         case ambiguous
     }
 
-    /// Like `revision(at:asking:)`, but says why there is no revision.
+    /// Like `revision(at:asking:)`, but distinguishes the reasons for a missing revision.
     package func lookUp(time: UInt64, asking range: KeyRange) async throws(KVClientError)
         -> TimeLookup
     {
@@ -70,7 +71,8 @@ extension KVClient {
         return answer.revisionAtTime > 0 ? .revision(answer.revisionAtTime) : .unknown
     }
 
-    /// Runs a transaction whose changes are taken back when a lease ends, unless they are confirmed before.
+    /// Runs a transaction that is reverted when the lease expires or is revoked, unless
+    /// `cancelLastWill(of:)` confirms it first.
     public func provisionalTxn(
         _ request: Etcd.TxnRequest, untilEndOf lease: Int64
     ) async throws(KVClientError) -> Etcd.TxnResponse {
@@ -80,8 +82,7 @@ extension KVClient {
         return try await call(.provisional, provisional, effect: .writes)
     }
 
-    /// Sets the transaction that runs when a lease ends: because its time is up, or because somebody revokes
-    /// it.
+    /// Sets the transaction that runs when a lease expires or is revoked.
     public func setLastWill(
         _ request: Etcd.TxnRequest, of lease: Int64
     ) async throws(KVClientError) {
@@ -91,19 +92,21 @@ extension KVClient {
         let _: Martletpb_WillResponse = try await call(.will, will, effect: .writes)
     }
 
-    /// Cancels what would happen at a lease's end: changes stay, and no last will runs.
+    /// Cancels a lease's last will, or confirms its confirmed commit so that the changes persist.
     public func cancelLastWill(of lease: Int64) async throws(KVClientError) {
         var will = Martletpb_WillRequest()
         will.lease = lease
         let _: Martletpb_WillResponse = try await call(.will, will, effect: .writes)
     }
 
-    /// What waits for the end of a lease, and what became of the last hundred that did.
+    /// Lists the pending last wills and confirmed commits, and the outcomes of the last hundred
+    /// that ended.
     public func lastWills() async throws(KVClientError) -> Etcd.WillsResponse {
         try await call(.wills, Martletpb_WillsRequest(), effect: .reads)
     }
 
-    /// Finds those of the values that the cluster's rules don't let in, without writing any.
+    /// Checks values against the cluster's validation rules without writing them, and returns the
+    /// failures.
     public func refusals(
         of values: [(key: [UInt8], value: [UInt8])]
     ) async throws(KVClientError) -> [Etcd.ValueFault] {
@@ -122,12 +125,13 @@ extension KVClient {
             let answer: Martletpb_CheckValuesResponse = try await call(
                 .checkValues, request, effect: .reads)
             faults += answer.faults
-            // The server takes only so much time for one call.
+            // The server limits the work per request, so it may have checked only some of the
+            // values.
             rest = rest.dropFirst(max(Int(answer.checked), 1))
         }
         return faults
     }
 
-    /// What one call brings, unless a single value is larger.
+    /// The size of one request, unless a single value is larger.
     private static let checkedBytes = 512 << 10
 }

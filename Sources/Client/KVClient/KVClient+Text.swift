@@ -4,15 +4,15 @@ extension KeyRange {
     /// One key.
     public static func key(_ key: String) -> KeyRange { .key(Array(key.utf8)) }
 
-    /// All keys that begin with this.
+    /// All keys with this prefix.
     public static func prefix(_ prefix: String) -> KeyRange { .prefix(Array(prefix.utf8)) }
 
-    /// All keys from this one on.
+    /// This key and all greater ones.
     public static func from(_ key: String) -> KeyRange { .from(Array(key.utf8)) }
 }
 
 extension KVClient {
-    /// Reads one key; nil if it doesn't exist.
+    /// Reads one key. Returns nil if it does not exist.
     public func get(_ key: String) async throws(KVClientError) -> Etcd.KeyValue? {
         try await get(Array(key.utf8))
     }
@@ -25,12 +25,12 @@ extension KVClient {
         try await put(Array(key.utf8), Array(value.utf8), lease: lease)
     }
 
-    /// All changes of a key that the store still knows.
+    /// Reads a key's revision history, back to the last compaction.
     public func history(of key: String) async throws(KVClientError) -> KeyHistory {
         try await history(of: Array(key.utf8))
     }
 
-    /// Deletes keys, and tells how many there were.
+    /// Deletes a range, and returns the number of deleted keys.
     @discardableResult
     public func delete(_ range: KeyRange) async throws(KVClientError) -> Int64 {
         var request = Etcd.DeleteRangeRequest()
@@ -39,7 +39,7 @@ extension KVClient {
         return try await delete(request).deleted
     }
 
-    /// `withLock` with a name and value in text.
+    /// Runs `body` while holding a lock whose name and value are strings.
     public func withLock<Value: Sendable>(
         _ name: String, value: String = "", ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (Hold) async throws -> Value
@@ -47,7 +47,7 @@ extension KVClient {
         try await withLock(Array(name.utf8), value: Array(value.utf8), ttlSeconds: ttlSeconds, body)
     }
 
-    /// `withLeadership` with a name and value in text.
+    /// Runs `body` as the leader of an election whose name and value are strings.
     public func withLeadership<Value: Sendable>(
         of election: String, value: String, ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (Hold) async throws -> Value
@@ -67,9 +67,9 @@ extension KVClient {
 }
 
 extension Etcd.KeyValue {
-    /// The key as text; what isn't UTF-8 is replaced.
+    /// The key as a string. Invalid UTF-8 becomes U+FFFD.
     public var keyText: String { String(decoding: key, as: UTF8.self) }
 
-    /// The value as text; what isn't UTF-8 is replaced.
+    /// The value as a string. Invalid UTF-8 becomes U+FFFD.
     public var valueText: String { String(decoding: value, as: UTF8.self) }
 }

@@ -3,26 +3,26 @@ import EtcdWire
 import FoundationEssentials
 
 extension Etcd {
-    /// What a role allows.
+    /// A role's permission to read or write a key range.
     public typealias Permission = Authpb_Permission
-    /// Whether users count.
+    /// Whether authentication is enabled.
     public typealias AuthStatusResponse = Etcdserverpb_AuthStatusResponse
     /// A user's roles.
     public typealias UserGetResponse = Etcdserverpb_AuthUserGetResponse
     /// All users.
     public typealias UserListResponse = Etcdserverpb_AuthUserListResponse
-    /// What a role allows.
+    /// A role's permissions.
     public typealias RoleGetResponse = Etcdserverpb_AuthRoleGetResponse
     /// All roles.
     public typealias RoleListResponse = Etcdserverpb_AuthRoleListResponse
 }
 
-/// Users and roles. All of it is for root, as soon as users count; each user may ask about themselves and
-/// about their own roles.
+/// Users and roles. With authentication enabled these requests need the root role, except that
+/// users can read their own account and roles.
 extension KVClient {
-    // MARK: Whether users count
+    // MARK: Authentication
 
-    /// Asks each call for a user from now on. There must be a user `root` with the role `root`.
+    /// Enables authentication. Requires a user `root` with the role `root`.
     @discardableResult
     public func authEnable() async throws(KVClientError) -> Etcd.ResponseHeader {
         let answer: Etcdserverpb_AuthEnableResponse = try await call(
@@ -30,7 +30,7 @@ extension KVClient {
         return answer.header
     }
 
-    /// Lets everybody do everything.
+    /// Disables authentication, which gives every client full access.
     @discardableResult
     public func authDisable() async throws(KVClientError) -> Etcd.ResponseHeader {
         let answer: Etcdserverpb_AuthDisableResponse = try await call(
@@ -38,7 +38,7 @@ extension KVClient {
         return answer.header
     }
 
-    /// Whether users count.
+    /// Returns whether authentication is enabled.
     public func authStatus() async throws(KVClientError) -> Etcd.AuthStatusResponse {
         try await call(.authStatus, Etcdserverpb_AuthStatusRequest(), effect: .reads)
     }
@@ -47,7 +47,7 @@ extension KVClient {
 
     /// Adds a user.
     ///
-    /// - Parameter password: nil for a user who proves who they are with a certificate alone.
+    /// - Parameter password: nil for a user that authenticates only with a client certificate.
     @discardableResult
     public func userAdd(
         _ name: String, password: String?
@@ -71,7 +71,7 @@ extension KVClient {
         return answer.header
     }
 
-    /// Gives a user another password. What they logged in with the old one is void.
+    /// Changes a user's password, which invalidates the user's tokens.
     @discardableResult
     public func userChangePassword(
         _ name: String, to password: String
@@ -84,19 +84,19 @@ extension KVClient {
         return answer.header
     }
 
-    /// A user's roles.
+    /// Lists a user's roles.
     public func userGet(_ name: String) async throws(KVClientError) -> Etcd.UserGetResponse {
         var request = Etcdserverpb_AuthUserGetRequest()
         request.name = name
         return try await call(.authUserGet, request, effect: .reads)
     }
 
-    /// All users.
+    /// Lists all users.
     public func userList() async throws(KVClientError) -> Etcd.UserListResponse {
         try await call(.authUserList, Etcdserverpb_AuthUserListRequest(), effect: .reads)
     }
 
-    /// Gives a user a role.
+    /// Grants a role to a user.
     @discardableResult
     public func userGrantRole(
         _ role: String, to user: String
@@ -109,7 +109,7 @@ extension KVClient {
         return answer.header
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     @discardableResult
     public func userRevokeRole(
         _ role: String, from user: String
@@ -124,7 +124,7 @@ extension KVClient {
 
     // MARK: Roles
 
-    /// Adds a role, which allows nothing yet.
+    /// Adds a role without permissions.
     @discardableResult
     public func roleAdd(_ name: String) async throws(KVClientError) -> Etcd.ResponseHeader {
         var request = Etcdserverpb_AuthRoleAddRequest()
@@ -134,7 +134,7 @@ extension KVClient {
         return answer.header
     }
 
-    /// Removes a role, from all users as well.
+    /// Deletes a role and revokes it from all users.
     @discardableResult
     public func roleDelete(_ name: String) async throws(KVClientError) -> Etcd.ResponseHeader {
         var request = Etcdserverpb_AuthRoleDeleteRequest()
@@ -144,19 +144,19 @@ extension KVClient {
         return answer.header
     }
 
-    /// What a role allows.
+    /// Lists a role's permissions.
     public func roleGet(_ name: String) async throws(KVClientError) -> Etcd.RoleGetResponse {
         var request = Etcdserverpb_AuthRoleGetRequest()
         request.role = name
         return try await call(.authRoleGet, request, effect: .reads)
     }
 
-    /// All roles.
+    /// Lists all roles.
     public func roleList() async throws(KVClientError) -> Etcd.RoleListResponse {
         try await call(.authRoleList, Etcdserverpb_AuthRoleListRequest(), effect: .reads)
     }
 
-    /// Allows a role something; for the same range it takes the place of what was allowed before.
+    /// Grants a permission to a role, replacing any permission for the same range.
     @discardableResult
     public func roleGrantPermission(
         _ role: String, _ access: Etcd.Permission.TypeEnum, _ range: KeyRange
@@ -171,7 +171,7 @@ extension KVClient {
         return answer.header
     }
 
-    /// Takes from a role what it was allowed for exactly this range.
+    /// Revokes a role's permission for exactly this range.
     @discardableResult
     public func roleRevokePermission(
         _ role: String, _ range: KeyRange

@@ -1,18 +1,17 @@
-// KVClient: a client of Martlet, and of any server that speaks the etcd v3 API.
+// KVClient: a client for Martlet and any other server of the etcd v3 API.
 //
-// One `KVClient` holds one connection per endpoint it uses and may be shared by all tasks of a
-// program. Calls go to the endpoint that answered last; the others are tried when it fails.
+// A `KVClient` holds one connection per endpoint, and all tasks of a program can share it. Requests
+// go to the endpoint that responded last, and fail over to the others.
 //
-// Promises. A call ends by its deadline. Only reads, and writes that certainly never reached a
-// server, are repeated by the client itself: a write whose outcome can't be known throws
-// `KVClientError` of the kind `outcomeUnknown` instead of being sent twice. A `Watch` delivers every
-// revision once and in order, across lost connections and other endpoints; if history it needs has
-// been compacted it says so instead of leaving a gap. A `LeaseSession` keeps a lease alive, grants
-// and registers again when it was lost, and always tells in which state it is. Every error names
-// the endpoint, the cause and what to do.
+// Guarantees. A request ends by its deadline. The client retries only reads, and writes that never
+// reached a server: a write with an unknown outcome throws `KVClientError` of the kind
+// `outcomeUnknown` and is not sent twice. A `Watch` delivers every revision once and in order,
+// across reconnections and failovers, and reports a compaction instead of leaving a gap. A
+// `LeaseSession` keeps a lease alive, grants a new one and registers again if it is lost, and
+// reports its state. Every error names the endpoint, the cause and the remedy.
 //
-// Caveats. An endpoint is one host and port; names are resolved each time
-// a connection is made. Answers of a call are whole messages: read large ranges in pages (`limit`).
+// Limits. An endpoint is one host and port, and its name is resolved for each connection. A
+// response is one message, so read large ranges in pages (`limit`).
 
 import EtcdMessages
 import EtcdWire
@@ -22,45 +21,45 @@ import NIOCore
 import NIOPosix
 import SwiftProtobuf
 
-/// The messages of the API under short names.
+/// Short names for the messages of the API.
 public enum Etcd {
     /// A key with its value and revisions.
     public typealias KeyValue = Mvccpb_KeyValue
     /// A change of one key.
     public typealias Event = Mvccpb_Event
-    /// What every answer says about server and store.
+    /// The cluster, member, revision and term that every response carries.
     public typealias ResponseHeader = Etcdserverpb_ResponseHeader
-    /// Reads keys.
+    /// A request to read keys.
     public typealias RangeRequest = Etcdserverpb_RangeRequest
     /// The keys that were read.
     public typealias RangeResponse = Etcdserverpb_RangeResponse
-    /// Writes a key.
+    /// A request to write a key.
     public typealias PutRequest = Etcdserverpb_PutRequest
-    /// The answer to a put.
+    /// The response to a put.
     public typealias PutResponse = Etcdserverpb_PutResponse
-    /// Deletes keys.
+    /// A request to delete keys.
     public typealias DeleteRangeRequest = Etcdserverpb_DeleteRangeRequest
-    /// What was deleted.
+    /// The number of deleted keys, and optionally their values.
     public typealias DeleteRangeResponse = Etcdserverpb_DeleteRangeResponse
     /// A condition of a transaction.
     public typealias Compare = Etcdserverpb_Compare
     /// An operation of a transaction.
     public typealias RequestOp = Etcdserverpb_RequestOp
-    /// The answer to an operation of a transaction.
+    /// The response to an operation of a transaction.
     public typealias ResponseOp = Etcdserverpb_ResponseOp
-    /// Conditions, and what to do if they hold or not.
+    /// Conditions, and the operations to run if they hold or fail.
     public typealias TxnRequest = Etcdserverpb_TxnRequest
-    /// Which branch of a transaction ran, and its answers.
+    /// The branch of a transaction that ran, and its responses.
     public typealias TxnResponse = Etcdserverpb_TxnResponse
-    /// The answer to a compaction.
+    /// The response to a compaction.
     public typealias CompactionResponse = Etcdserverpb_CompactionResponse
     /// A new lease.
     public typealias LeaseGrantResponse = Etcdserverpb_LeaseGrantResponse
-    /// The answer to a revocation.
+    /// The response to a lease revocation.
     public typealias LeaseRevokeResponse = Etcdserverpb_LeaseRevokeResponse
-    /// A renewal; a TTL of 0 means that the lease is gone.
+    /// The response to a renewal. A TTL of 0 means that the lease does not exist.
     public typealias LeaseKeepAliveResponse = Etcdserverpb_LeaseKeepAliveResponse
-    /// A lease's remaining time and keys; a TTL of -1 means that the lease is gone.
+    /// A lease's remaining time and keys. A TTL of -1 means that the lease does not exist.
     public typealias LeaseTimeToLiveResponse = Etcdserverpb_LeaseTimeToLiveResponse
     /// All leases.
     public typealias LeaseLeasesResponse = Etcdserverpb_LeaseLeasesResponse
@@ -68,58 +67,58 @@ public enum Etcd {
     public typealias Member = Etcdserverpb_Member
     /// The cluster's members.
     public typealias MemberListResponse = Etcdserverpb_MemberListResponse
-    /// `MemberAddResponse`.
+    /// The added member, and the resulting membership.
     public typealias MemberAddResponse = Etcdserverpb_MemberAddResponse
-    /// `MemberRemoveResponse`.
+    /// The membership after a removal.
     public typealias MemberRemoveResponse = Etcdserverpb_MemberRemoveResponse
-    /// `MemberUpdateResponse`.
+    /// The membership after a change of peer URLs.
     public typealias MemberUpdateResponse = Etcdserverpb_MemberUpdateResponse
-    /// `MemberPromoteResponse`.
+    /// The membership after a promotion.
     public typealias MemberPromoteResponse = Etcdserverpb_MemberPromoteResponse
-    /// The state of one member.
+    /// The status of one member.
     public typealias StatusResponse = Etcdserverpb_StatusResponse
     /// A hash of one member's store.
     public typealias HashKVResponse = Etcdserverpb_HashKVResponse
-    /// A change that is kept, with who made it and why.
+    /// An entry of the change history, with its author and reason.
     public typealias KeptChange = Martletpb_KeptChange
-    /// Who made a change, when and why.
+    /// The author, time and reason of a change.
     public typealias ChangeNote = Martletpb_ChangeNote
-    /// What happens at the end of a lease.
+    /// A last will or confirmed commit whose lease is still alive.
     public typealias PendingWill = Martletpb_PendingWill
-    /// What became of what was to happen at the end of a lease.
+    /// The outcome of a last will or confirmed commit whose lease has ended.
     public typealias EndedWill = Martletpb_EndedWill
-    /// What happens at the end of leases, and what happened.
+    /// The pending and the recently ended last wills and confirmed commits.
     public typealias WillsResponse = Martletpb_WillsResponse
-    /// A value that a rule doesn't let in.
+    /// A value that violates a validation rule.
     public typealias ValueFault = Martletpb_ValueFault
-    /// The answer to a defragmentation.
+    /// The response to a defragmentation.
     public typealias DefragmentResponse = Etcdserverpb_DefragmentResponse
-    /// See the name behind it.
+    /// A list of alarms.
     public typealias AlarmResponse = Etcdserverpb_AlarmResponse
 }
 
-/// How a client behaves.
+/// The settings of a `KVClient`.
 public struct KVClientConfiguration: Sendable {
-    /// The servers, in the order in which they are tried; at least one.
+    /// The endpoints, in failover order. There must be at least one.
     public var endpoints: [Endpoint]
-    /// How long making a connection may take.
+    /// The timeout for connecting.
     public var dialTimeout: Duration
-    /// How long a call may take, tries at several endpoints included.
+    /// The timeout for a request, including retries and failover.
     public var commandTimeout: Duration
-    /// What servers are told about the program.
+    /// The `user-agent` header.
     public var userAgent: String
-    /// How it speaks TLS.
+    /// The TLS settings.
     public var tls: KVClientTLS
-    /// Who the client is, to a cluster that asks.
+    /// The credentials, used if authentication is enabled.
     public var user: KVClientUser?
-    /// Why the client changes things, in at most 256 bytes. With a reason, be it empty, its changes count as a
-    /// person's: the cluster keeps them beyond compactions.
+    /// The reason recorded with each write, of at most 256 bytes. Any reason, even an empty one,
+    /// marks the writes as manual changes, which the change history retains after compaction.
     public var reason: String?
     /// Receives connection attempts, failovers and retries. Keys, values and credentials are never
     /// logged. Nil logs nothing.
     public var logger: Logger?
 
-    /// A configuration with etcd's defaults.
+    /// Creates a configuration with etcd's default timeouts.
     public init(
         endpoints: [Endpoint], dialTimeout: Duration = .seconds(2),
         commandTimeout: Duration = .seconds(5), userAgent: String = "martlet",
@@ -135,22 +134,22 @@ public struct KVClientConfiguration: Sendable {
     }
 }
 
-/// A client of a cluster. See the essay at the top of this file for what it promises.
+/// A client for a cluster, with failover and safe retries. All tasks of a program can share one.
 public final class KVClient: Sendable {
-    /// How it behaves.
+    /// The settings that the client was created with.
     public let configuration: KVClientConfiguration
     let pool: ConnectionPool
     /// Nil for a client without a user.
     let login: Login?
 
-    /// A client; connections are made when calls need them.
+    /// Creates a client. It connects on the first request.
     ///
-    /// - Parameter eventLoops: what connections run on; by default the process's shared ones.
+    /// - Parameter eventLoops: runs the connections; by default, the process's shared group.
     public init(
         _ configuration: KVClientConfiguration,
         eventLoops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
     ) {
-        precondition(!configuration.endpoints.isEmpty, "a client needs an endpoint")
+        precondition(!configuration.endpoints.isEmpty, "a client requires at least one endpoint")
         self.configuration = configuration
         pool = ConnectionPool(configuration, eventLoops: eventLoops)
         login = configuration.user.map { [pool] in
@@ -158,7 +157,7 @@ public final class KVClient: Sendable {
         }
     }
 
-    /// Closes all connections; open calls fail, later ones too.
+    /// Closes all connections. Pending and later requests fail.
     public func shutdown() async {
         await pool.shutdown()
     }

@@ -1,38 +1,39 @@
 import EtcdWire
 import HTTP2
 
-/// Why a call failed: where, why, and what to do about it.
+/// A failed request, with its endpoint, cause and remedy.
 public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What a caller may have to tell apart.
+    /// The categories of failure that callers handle differently.
     public enum Kind: Equatable, Sendable {
-        /// The text of an endpoint makes no sense.
+        /// An endpoint or another connection setting is invalid.
         case invalidEndpoint
-        /// No connection; nothing was sent.
+        /// The client could not connect, and sent nothing.
         case unreachable
-        /// No answer in time; nothing was changed.
+        /// No response arrived in time, and nothing was changed.
         case timedOut
-        /// The server answered with an error; nothing was changed.
+        /// The server rejected the request, and nothing was changed.
         case refused(GRPCStatusCode)
-        /// A write may have happened, or may happen yet. Read before you repeat it.
+        /// A write may have been applied, or may still be. Read the key before retrying.
         case outcomeUnknown
-        /// The answer can't be understood.
+        /// The response could not be decoded or verified.
         case invalidAnswer
         /// The task was cancelled; nothing was changed.
         case cancelled
     }
 
-    /// What a caller may have to tell apart.
+    /// The category of the failure.
     public let kind: Kind
-    /// The endpoint that failed, as it was configured; empty if it was none in particular.
+    /// The endpoint that failed, as configured. Empty if the failure is not specific to one.
     public let endpoint: String
-    /// What happened: for an answered call etcd's text.
+    /// The cause. For a rejected request, this is the server's error string.
     public let cause: String
-    /// What the server adds: its node, the reason and the remedy it knows (`martlet-detail`).
+    /// The server's explanation from the `martlet-detail` trailer: its name, the reason and a
+    /// remedy.
     public let detail: String
-    /// What to do; empty if there is nothing to say.
+    /// The suggested remedy; empty if there is none.
     public let remedy: String
 
-    /// An error from its parts.
+    /// Creates an error.
     public init(
         _ kind: Kind, endpoint: String = "", cause: String, detail: String = "",
         remedy: String = ""
@@ -44,7 +45,7 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
         self.remedy = remedy
     }
 
-    /// One line for humans.
+    /// A one-line message.
     public var description: String {
         var text = endpoint.isEmpty ? "" : "\(endpoint): "
         if kind == .outcomeUnknown { text += "outcome unknown: " }
@@ -54,37 +55,37 @@ public struct KVClientError: Error, Equatable, Sendable, CustomStringConvertible
         return text
     }
 
-    static let cancelledByCaller = KVClientError(.cancelled, cause: "the call was cancelled")
+    static let cancelledByCaller = KVClientError(.cancelled, cause: "the request was cancelled")
 }
 
-/// Whether a call may change the store.
+/// Whether a request can modify the store.
 public enum CallEffect: Sendable {
-    /// It may be repeated at will.
+    /// The request is safe to retry.
     case reads
-    /// It must take effect at most once.
+    /// The request must be applied at most once.
     case writes
 }
 
-/// What follows from a failed try.
+/// A failed attempt, classified by whether the request can be retried.
 enum FailedTry: Error, Equatable {
-    /// Nothing was sent, and this endpoint can't be reached now.
+    /// The endpoint is unreachable, and nothing was sent.
     case noConnection(KVClientError)
-    /// Trying again, here or elsewhere, is safe and may help.
+    /// A retry, at this or another endpoint, is safe and may succeed.
     case repeats(KVClientError)
-    /// The call is over.
+    /// The request must not be retried.
     case ends(KVClientError)
 
-    /// The failure itself.
+    /// The underlying error.
     var cause: KVClientError {
         switch self {
         case .noConnection(let error), .repeats(let error), .ends(let error): error
         }
     }
 
-    static let unknownRemedy = "read the key to see whether the write happened, then repeat it"
+    static let unknownRemedy = "check whether the write was applied before you retry it"
 
-    /// Decides. A write is repeated only if it certainly never reached a server; a read is repeated
-    /// unless the server has judged the request itself.
+    /// Classifies an error. A write is retried only if it never reached a server. A read is retried
+    /// unless the server rejected the request itself.
     init(_ error: GRPCCallError, effect: CallEffect, endpoint: String) {
         let detail = error.trailers.first { $0.name == "martlet-detail" }?.value ?? ""
         let cause =
@@ -116,7 +117,7 @@ enum FailedTry: Error, Equatable {
         }
     }
 
-    /// Codes that speak about the server's state rather than about the request.
+    /// Whether a status code reports a transient condition of the server, not an invalid request.
     static func isPassing(_ code: GRPCStatusCode) -> Bool {
         switch code {
         case .unavailable, .deadlineExceeded, .canceled, .internal, .unknown, .aborted: true
@@ -127,7 +128,7 @@ enum FailedTry: Error, Equatable {
         }
     }
 
-    /// Texts by which a server says that it took nothing on.
+    /// Whether the error guarantees that the server did not propose the write.
     private static func wroteNothing(_ status: GRPCStatus) -> Bool {
         [EtcdError.noLeader, .unhealthyCluster].contains { $0.message == status.message }
     }
@@ -135,15 +136,18 @@ enum FailedTry: Error, Equatable {
     private static func remedy(_ status: GRPCStatus) -> String {
         switch status.message {
         case EtcdError.compacted.message: "read without --rev, or at a newer revision"
-        case EtcdError.leaseNotFound.message: "it has expired or was revoked; grant a new one"
-        case EtcdError.requestTooLarge.message: "split it, or raise the server's limit"
-        case EtcdError.userNameEmpty.message: "this cluster asks for a user and a password"
+        case EtcdError.leaseNotFound.message:
+            "the lease has expired or was revoked; grant a new one"
+        case EtcdError.requestTooLarge.message:
+            "split the request, or raise the server's --max-request-bytes"
+        case EtcdError.userNameEmpty.message:
+            "authentication is enabled; provide a user and a password"
         case EtcdError.permissionDenied.message:
-            "root can grant the right to one of the user's roles"
-        // As gRPC says it of what is far too large to be read at all.
+            "ask an administrator to grant the permission to one of the user's roles"
+        // gRPC's error for a request that is too large to be read at all.
         case _ where status.message.hasPrefix("grpc: received message larger than max"):
-            "split it, or start the servers with a larger --max-request-bytes"
-        default: status.code == .unimplemented ? "this server doesn't have that call" : ""
+            "split the request, or raise the server's --max-request-bytes"
+        default: status.code == .unimplemented ? "the server does not implement this method" : ""
         }
     }
 }

@@ -1,20 +1,20 @@
 import SecureTransport
 
-/// How a client speaks TLS with servers whose endpoints begin with `https://`, and with those that say
-/// neither `https://` nor `http://` once anything is set here.
+/// The client's TLS settings.
 ///
-/// Files are in PEM, and are read anew when they change, for connections that begin then.
+/// They apply to `https://` endpoints, and to endpoints without a scheme if any setting is present.
+/// Files are in PEM format. A changed file is reloaded for new connections.
 public struct KVClientTLS: Sendable, Equatable {
-    /// Certificates of the authorities that servers' certificates may come from; the system's if nil.
+    /// The CA bundle for verifying servers; nil uses the system's trust store.
     public var authorityFile: String?
-    /// The certificate that this client shows.
+    /// The client certificate, for mTLS.
     public var certificateFile: String?
-    /// The certificate's key.
+    /// The private key of the client certificate.
     public var keyFile: String?
-    /// Whether any server is believed to be the right one: it may be anybody's.
+    /// Whether to skip verification of the server. This allows man-in-the-middle attacks.
     public var skipsVerification: Bool
 
-    /// Settings of one client.
+    /// Creates TLS settings.
     public init(
         authorityFile: String? = nil, certificateFile: String? = nil, keyFile: String? = nil,
         skipsVerification: Bool = false
@@ -25,13 +25,13 @@ public struct KVClientTLS: Sendable, Equatable {
         self.skipsVerification = skipsVerification
     }
 
-    /// What each file's setting is called in messages.
+    /// The names of the settings in error messages.
     private static let names = (
-        authority: "the file of authorities", certificate: "the certificate file",
+        authority: "the CA file", certificate: "the certificate file",
         key: "the key file"
     )
 
-    /// Whether somebody set anything.
+    /// Whether any setting differs from its default.
     var isGiven: Bool { self != KVClientTLS() }
 
     func options() throws(TLSFileError) -> TLSOptions {
@@ -47,8 +47,8 @@ public struct KVClientTLS: Sendable, Equatable {
         case (nil, nil): break
         default:
             throw TLSFileError(
-                cause: "a certificate and its key belong together, and only one is given",
-                remedy: "give both or none")
+                cause: "a client certificate and its key must be set together",
+                remedy: "set both or neither")
         }
         return options
     }

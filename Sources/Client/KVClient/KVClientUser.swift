@@ -1,19 +1,19 @@
-/// Who a client is to a cluster that asks. It never prints its password.
+/// The credentials of a client. Printing them never reveals the password.
 public struct KVClientUser: Equatable, Sendable, CustomStringConvertible, CustomReflectable {
     /// The user's name.
     public var name: String
-    /// The password, which is sent when the client logs in, and kept for when its token ends.
+    /// The password. The client keeps it to log in again when its token expires.
     public var password: String
 
-    /// A user of this name.
+    /// Creates credentials.
     public init(name: String, password: String) {
         self.name = name
         self.password = password
     }
 
-    /// The name alone.
+    /// The user's name.
     public var description: String { name }
 
-    /// The name alone, also where a whole configuration is dumped.
+    /// Hides the password from `dump` and from the description of a whole configuration.
     public var customMirror: Mirror { Mirror(self, children: ["name": name]) }
 }

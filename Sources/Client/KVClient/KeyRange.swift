@@ -1,15 +1,15 @@
-/// Which keys a call concerns.
+/// The keys that a request applies to.
 public enum KeyRange: Equatable, Sendable {
     /// One key.
     case key([UInt8])
-    /// All keys that begin with this.
+    /// All keys with this prefix.
     case prefix([UInt8])
-    /// All keys from this one on.
+    /// This key and all greater ones.
     case from([UInt8])
-    /// The keys from the first to before the second.
+    /// The half-open interval from the first key to the second.
     case range([UInt8], [UInt8])
 
-    /// `key` of a request.
+    /// The request's `key` field.
     public var start: [UInt8] {
         switch self {
         case .key(let key), .range(let key, _): key
@@ -17,7 +17,7 @@ public enum KeyRange: Equatable, Sendable {
         }
     }
 
-    /// `range_end` of a request: empty for one key, `\0` for all keys from `start` on.
+    /// The request's `range_end` field: empty for one key, and `\0` for no upper bound.
     public var end: [UInt8] {
         switch self {
         case .key: []
@@ -27,7 +27,8 @@ public enum KeyRange: Equatable, Sendable {
         }
     }
 
-    /// The first key behind all keys with this prefix; `\0`, "no end", if there is none.
+    /// The smallest key that is greater than all keys with this prefix, or `\0` (no upper bound) if
+    /// there is none.
     public static func prefixEnd(_ prefix: [UInt8]) -> [UInt8] {
         var end = prefix
         while let last = end.last {

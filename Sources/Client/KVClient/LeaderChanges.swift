@@ -54,7 +54,7 @@ public struct LeaderChanges: AsyncSequence, Sendable {
             }
         }
 
-        /// Waits for the next notice, and returns whether the leader may have changed.
+        /// Waits for the next watch update, and returns whether the leader may have changed.
         private func concernsLeader(_ watch: Watch) async throws(KVClientError) -> Bool {
             switch try await watch.next() {
             // A candidate that queues behind a leader changes nothing.

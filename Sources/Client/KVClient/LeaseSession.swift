@@ -1,30 +1,31 @@
-/// A lease that is kept alive, together with what is registered under it.
+/// Keeps a lease alive, together with the keys that are registered under it.
 ///
-/// `start` grants the lease and registers; `run` keeps it alive until its task is cancelled; `end`
-/// revokes it. When the lease was lost, because no server could be reached for longer than its TTL
-/// or because somebody revoked it, `run` grants a new one and registers again.
+/// `start` grants the lease and registers the keys, `run` renews it until its task is cancelled,
+/// and `end` revokes it. If the lease expires during an outage or is revoked, `run` grants a new
+/// one and registers again.
 public actor LeaseSession {
-    /// What a session is doing.
+    /// The state of a session.
     public enum State: Equatable, Sendable {
-        /// Neither granted nor registered.
+        /// The session has not started.
         case idle
-        /// The lease lives and everything is registered under it.
+        /// The lease is alive and the registration has succeeded.
         case active(id: Int64, ttlSeconds: Int64)
-        /// The last renewal failed; the lease may still live. It is tried again.
+        /// The last renewal failed and will be retried. The lease may still be alive.
         case unsure(id: Int64, KVClientError)
-        /// The lease is gone, and with it its keys. A new one is being granted.
+        /// The lease has expired or was revoked, and its keys are deleted. A new one is being
+        /// granted.
         case lost(id: Int64)
-        /// Granting or registering again failed; it is tried again.
+        /// Granting or registering again failed, and will be retried.
         case reestablishing(KVClientError)
         /// Revoked by `end`.
         case ended
     }
 
-    /// Puts what belongs under the lease; called with its id, again after each loss.
+    /// Writes the keys that are attached to the lease. It runs again for each new lease.
     public typealias Registration =
         @Sendable (_ client: KVClient, _ leaseID: Int64) async throws(KVClientError) -> Void
 
-    /// Renewals come this many times per TTL, so that two may fail.
+    /// Renewals per TTL. The lease survives two failed renewals.
     private static let renewalsPerTTL: Int64 = 3
 
     private let client: KVClient
@@ -33,15 +34,15 @@ public actor LeaseSession {
     private let observe: @Sendable (State) -> Void
     private var leaseID: Int64 = 0
     private var grantedSeconds: Int64 = 0
-    /// What the session is doing.
+    /// The current state.
     public private(set) var state = State.idle
 
-    /// A session that has not begun.
+    /// Creates an idle session.
     ///
     /// - Parameters:
-    ///   - ttlSeconds: how long the lease outlives this program's last sign of life.
-    ///   - onChange: told of every change of state; must return at once.
-    ///   - register: puts what belongs under the lease.
+    ///   - ttlSeconds: how long the lease survives without a renewal.
+    ///   - onChange: called on every state change. It must not block.
+    ///   - register: writes the keys that are attached to the lease.
     public init(
         _ client: KVClient, ttlSeconds: Int64,
         onChange: @escaping @Sendable (State) -> Void = { _ in },
@@ -53,7 +54,8 @@ public actor LeaseSession {
         observe = onChange
     }
 
-    /// As above, for a `register` that throws other errors as well. What it throws is tried again.
+    /// Creates an idle session whose `register` can throw any error. Errors other than
+    /// `KVClientError` are retried.
     public init(
         _ client: KVClient, ttlSeconds: Int64,
         onChange: @escaping @Sendable (State) -> Void = { _ in },
@@ -65,12 +67,12 @@ public actor LeaseSession {
                 try await register(client, lease)
             } catch {
                 throw error as? KVClientError
-                    ?? KVClientError(.outcomeUnknown, cause: "registering failed: \(error)")
+                    ?? KVClientError(.outcomeUnknown, cause: "registration failed: \(error)")
             }
         }
     }
 
-    /// The lease's id; it changes when a lost lease is replaced.
+    /// The lease ID, which changes when a lost lease is replaced.
     public var id: Int64 { leaseID }
 
     /// Grants the lease and registers.
@@ -82,8 +84,8 @@ public actor LeaseSession {
         change(.active(id: granted.id, ttlSeconds: granted.ttl))
     }
 
-    /// Goes on with a lease from before, such as that of a program that was restarted: its keys stay. If it is
-    /// gone, a new one is granted. Registers either way.
+    /// Resumes an existing lease, for example after a restart, so that its keys are preserved.
+    /// Grants a new lease if that one has expired, and registers in both cases.
     public func resume(_ id: Int64) async throws(KVClientError) {
         do throws(KVClientError) {
             let answer = try await client.leaseKeepAlive(id)
@@ -98,8 +100,8 @@ public actor LeaseSession {
         change(.active(id: id, ttlSeconds: grantedSeconds))
     }
 
-    /// Keeps the lease alive until the task is cancelled, then returns. Throws only what no
-    /// repetition can mend, such as a registration that the server refuses.
+    /// Renews the lease until the task is cancelled. Throws only errors that a retry cannot fix,
+    /// such as a rejected registration.
     public func run() async throws(KVClientError) {
         precondition(leaseID != 0, "a session must be started before it runs")
         var backoff = Backoff()
@@ -155,8 +157,8 @@ public actor LeaseSession {
         }
     }
 
-    /// Granting and registering may be repeated even if an outcome is unknown: a lease nobody
-    /// renews expires, and the registration puts the same again.
+    /// This is safe to retry after an unknown outcome: an orphaned lease expires, and the
+    /// registration is idempotent.
     private func reestablish() async throws(KVClientError) {
         do throws(KVClientError) {
             try await start()
@@ -183,7 +185,8 @@ extension LeaseSession.State {
 }
 
 extension KVClientError {
-    /// True if the failure speaks about servers and connections, so that it may pass by itself.
+    /// Whether the failure is a transient problem of a server or connection. For `outcomeUnknown`,
+    /// retry only idempotent writes.
     public var mayPass: Bool {
         switch kind {
         case .unreachable, .timedOut, .outcomeUnknown: true

@@ -1,23 +1,24 @@
 import EtcdMessages
 import EtcdWire
+import Settings
 
-/// Gets the tokens of a client that has a user: one before the first call, and another when a server
-/// doesn't take the last one any more.
+/// Obtains authentication tokens: one before the first request, and a new one whenever a server
+/// rejects the current one.
 actor Login {
-    /// What calls show to servers.
+    /// The result of one login.
     struct Token: Equatable, Sendable {
         fileprivate let number: Int
-        /// Nil where servers ask nobody who they are.
+        /// Nil if authentication is disabled.
         let text: String?
     }
 
     private let user: KVClientUser
     private let pool: ConnectionPool
     private let timeout: Duration
-    /// The last one that came.
+    /// The most recently issued token.
     private var newest: Token?
     private var count = 0
-    /// By endpoint: all calls that need a token wait for the same one.
+    /// The logins in progress, by endpoint. Concurrent requests share one.
     private var running: [Int: Task<Token, any Error>] = [:]
 
     init(_ user: KVClientUser, _ pool: ConnectionPool, timeout: Duration) {
@@ -26,11 +27,11 @@ actor Login {
         self.timeout = timeout
     }
 
-    /// The present token, or a new one from an endpoint.
+    /// Returns the current token, or logs in at an endpoint.
     ///
     /// - Parameters:
-    ///   - void: the token that a server has refused.
-    ///   - patience: how long to wait for a new one.
+    ///   - void: a token that a server has rejected.
+    ///   - waitLimit: how long to wait for the login.
     func token(
         at endpoint: Int, insteadOf void: Token? = nil, patience: Duration
     ) async throws(FailedTry) -> Token {
@@ -46,8 +47,8 @@ actor Login {
             throw .repeats(
                 KVClientError(
                     .timedOut, endpoint: pool.endpoints[endpoint].description,
-                    cause: "no answer to the login within \(patience)",
-                    remedy: "raise the timeout, or look at the server's log"))
+                    cause: "no response to the login within \(GoDuration.text(rounding: patience))",
+                    remedy: "raise the timeout, or check the server's log"))
         }
     }
 
@@ -88,7 +89,8 @@ actor Login {
 }
 
 extension KVClientError {
-    /// Whether the server turned the caller away for want of a good token. It did nothing then.
+    /// Whether the server rejected the request for a missing or invalid token, without executing
+    /// it.
     var wantsLogin: Bool {
         [EtcdError.invalidAuthToken, .authRevisionOld, .userNameEmpty].contains {
             $0.message == cause && kind == .refused($0.code)
@@ -97,7 +99,7 @@ extension KVClientError {
 }
 
 extension KVClient {
-    /// One try of a call at one endpoint, by the client's user if it has one.
+    /// Makes one attempt at one endpoint. If the token is rejected, logs in and tries once more.
     func attempt(
         _ method: RPCMethod, _ message: [UInt8], effect: CallEffect, at index: Int,
         timeout: Duration, patience: Duration
@@ -119,8 +121,8 @@ extension KVClient {
         }
     }
 
-    /// What a stream says of the client's user. A stream isn't begun again as a call is, so its token has to
-    /// be one that the server took just now.
+    /// The authentication metadata for a stream. A stream is not retried after a rejected token, so
+    /// this first validates the token with a cheap read.
     func streamMetadata(
         at index: Int, reading key: [UInt8]
     ) async throws(KVClientError) -> [(name: String, value: String)] {

@@ -1,12 +1,11 @@
 import Synchronization
 
-/// Waits for a task that others wait for as well: who is cancelled or loses patience goes, and the
-/// task goes on.
+/// Waits for a shared task. A timeout or cancellation ends only this wait, not the task.
 enum PatientWait {
-    /// The task didn't end in time.
+    /// The task did not finish in time.
     struct Expired: Error {}
 
-    /// The task's value, if it comes within `patience`.
+    /// Returns the task's value, or throws `Expired` after `timeout`.
     static func value<Value: Sendable>(
         of task: Task<Value, any Error>, patience: Duration
     ) async throws -> Value {
@@ -25,7 +24,7 @@ enum PatientWait {
     }
 }
 
-/// Takes the first of several results and hands it to one waiter.
+/// Delivers the first of several competing results to one waiter.
 private final class FirstResult<Value: Sendable>: Sendable {
     private struct State {
         var result: Result<Value, any Error>?

@@ -1,17 +1,17 @@
-/// Numbers for texts: the same ones in every process and on every machine.
+/// A string hash that is stable across processes and machines.
 package enum TextHash {
-    /// Fowler, Noll and Vo's hash, mixed.
+    /// FNV-1a, followed by a mixing step.
     package static func of(_ texts: String...) -> UInt64 {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for text in texts {
             for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
-            // Parts the texts: this byte can't stand in UTF-8.
+            // Separate the strings with a byte that cannot occur in UTF-8.
             hash = (hash ^ 0xff) &* 0x100_0000_01b3
         }
         return mix(hash)
     }
 
-    /// Spreads numbers that are close to one another over the whole range (SplitMix64, by Sebastiano Vigna).
+    /// Spreads adjacent numbers over the whole range (SplitMix64, by Sebastiano Vigna).
     package static func mix(_ number: UInt64) -> UInt64 {
         var mixed = number
         mixed = (mixed ^ mixed >> 30) &* 0xbf58_476d_1ce4_e5b9

@@ -1,11 +1,11 @@
-/// `for try await notice in client.watch(options)` hears one notice after the other. The loop ends when its
-/// task is cancelled, and throws when the server refuses the watch.
+/// Allows `for try await update in client.watch(options)`. The loop ends when its task is
+/// cancelled, and throws if the server rejects the watch.
 extension Watch: AsyncSequence {
-    /// One reader's place; readers of the same watch share its notices.
+    /// An iterator over a watch. Iterators of the same watch divide its updates between them.
     public struct Iterator: AsyncIteratorProtocol {
         fileprivate let watch: Watch
 
-        /// The next notice; nil if the task is cancelled.
+        /// The next update; nil if the task is cancelled.
         public func next() async throws(KVClientError) -> WatchNotice? {
             do throws(KVClientError) {
                 return try await watch.next()
@@ -16,6 +16,6 @@ extension Watch: AsyncSequence {
         }
     }
 
-    /// Begins to listen.
+    /// Starts iterating.
     public nonisolated func makeAsyncIterator() -> Iterator { Iterator(watch: self) }
 }

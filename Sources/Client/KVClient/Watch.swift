@@ -3,40 +3,40 @@ import EtcdWire
 import FoundationEssentials
 import HTTP2
 
-/// What to watch.
+/// The parameters of a watch.
 public struct WatchOptions: Equatable, Sendable {
-    /// Which keys.
+    /// The keys to watch.
     public var range: KeyRange
-    /// The first revision whose changes are wanted; 0 means what happens from now on.
+    /// The first revision to deliver; 0 delivers only future changes.
     public var startRevision: Int64 = 0
-    /// Tell each key's value before the change, too.
+    /// Whether events include the key's previous value.
     public var previousValues = false
-    /// Tell about every ten minutes how far the watch is, even if nothing happens.
+    /// Whether an idle watch receives its current revision about every ten minutes.
     public var progressNotifications = false
 
-    /// A watch of these keys from now on.
+    /// Creates options that watch future changes of a range.
     public init(_ range: KeyRange) {
         self.range = range
     }
 }
 
-/// What a watch tells.
+/// An element of a `Watch`.
 public enum WatchNotice: Equatable, Sendable {
-    /// The watch stands, at the start and again after each interruption.
+    /// The watch was created on a server, initially or after an interruption.
     case established(endpoint: Endpoint, revision: Int64)
-    /// Changes, in order; a revision is never split over two notices.
+    /// Changes, in order. A revision is never split across updates.
     case events([Etcd.Event], revision: Int64)
-    /// Everything up to this revision has been told.
+    /// All changes up to this revision have been delivered.
     case progress(revision: Int64)
-    /// The connection or the server failed; the watch goes on elsewhere by itself, without a gap.
+    /// The connection or the server failed. The watch resumes at another endpoint without a gap.
     case interrupted(KVClientError)
-    /// The changes that are wanted next can't be told: they have been compacted up to before this
-    /// revision, or the cluster was made anew and its revisions begin again (`Watch.rebuilt` says
-    /// so). Read the state, then call `restart` with the revision that was read, plus one.
+    /// The next changes are unavailable: the history before this revision was compacted, or the
+    /// cluster was rebuilt and its revisions restarted (see `Watch.rebuilt`). Read the current
+    /// state, then call `restart` with the revision of that read plus one.
     case compacted(revision: Int64)
 }
 
-/// Follows changes, across lost connections and other endpoints.
+/// A stream of changes that survives connection and server failures.
 public actor Watch {
     private let client: KVClient
     private var options: WatchOptions
@@ -45,12 +45,12 @@ public actor Watch {
     private var endpointIndex = 0
     private var hasConnected = false
     private var backoff = Backoff()
-    /// True from an interruption until the watch stands again; only the first failure is told.
+    /// True from an interruption until the watch is established again. Only the first failure is
+    /// reported.
     private var isInterrupted = false
     private var needsPause = false
-    /// Why the last `compacted` came, if that was because the cluster isn't the one that was
-    /// followed before: what is known of its keys means nothing any more, even if revisions look
-    /// familiar.
+    /// Set if the last `compacted` update was caused by a rebuilt cluster. All cached keys are then
+    /// invalid, even if the revisions look plausible.
     public private(set) var rebuilt: KVClientError?
 
     init(_ client: KVClient, _ options: WatchOptions) {
@@ -59,7 +59,7 @@ public actor Watch {
         resumption = WatchResumption(startRevision: options.startRevision)
     }
 
-    /// The next notice. Throws when the server refuses the watch, or when the task is cancelled.
+    /// Returns the next update. Throws if the server rejects the watch or the task is cancelled.
     public func next() async throws(KVClientError) -> WatchNotice {
         while true {
             if Task.isCancelled { throw .cancelledByCaller }
@@ -86,7 +86,7 @@ public actor Watch {
         }
     }
 
-    /// Goes on from another revision, after the state was read again.
+    /// Restarts the watch at a revision, after the caller has read the state again.
     public func restart(from revision: Int64) {
         stream?.cancel()
         stream = nil
@@ -96,12 +96,11 @@ public actor Watch {
         rebuilt = nil
     }
 
-    /// Asks the server how far the watch is; `next` tells it as `progress`. A server that is still
-    /// reading the past for the watch doesn't answer.
+    /// Requests a `progress` update. A server ignores this while the watch is still catching up.
     public func requestProgress() async {
         var request = Etcdserverpb_WatchRequest()
         request.requestUnion = .progressRequest(Etcdserverpb_WatchProgressRequest())
-        // A stream that has ended is noticed by `next`.
+        // `next` detects a closed stream.
         try? await stream?.send(KVClient.encode(request))
     }
 
@@ -157,8 +156,8 @@ public actor Watch {
         return try KVClient.decode(message, endpoint: endpoint)
     }
 
-    /// A watch of revisions that a new cluster hasn't reached would wait in silence. A member that
-    /// lags looks the same at first, so the cluster is asked.
+    /// Detects a rebuilt cluster, on which a watch of future revisions would wait silently. A
+    /// lagging member looks the same at first, so a linearizable read decides.
     private func takeRebuilt(
         _ response: Etcdserverpb_WatchResponse
     ) async throws(KVClientError) -> WatchNotice? {
@@ -176,11 +175,11 @@ public actor Watch {
         isInterrupted = false
         rebuilt = KVClientError(
             .refused(.outOfRange), endpoint: endpoint.description,
-            cause: "the cluster was made anew: \(reason)")
+            cause: "the cluster was rebuilt: \(reason)")
         return .compacted(revision: newest.revision + 1)
     }
 
-    /// Nil if there is nothing to tell.
+    /// Returns the update for a response, if there is one.
     private func take(_ response: Etcdserverpb_WatchResponse) throws(KVClientError) -> WatchNotice?
     {
         switch resumption.take(response) {
@@ -216,7 +215,8 @@ public actor Watch {
     }
 }
 
-/// What answers have said about the cluster: none of it goes back as long as it is the same one.
+/// The cluster ID, term and revision seen in responses. Within one cluster, the ID is constant and
+/// the other two never decrease.
 struct SeenCluster: Equatable {
     private var id: UInt64 = 0
     private var term: UInt64 = 0
@@ -228,13 +228,13 @@ struct SeenCluster: Equatable {
         revision = max(revision, header.revision)
     }
 
-    /// False if the answer comes from another cluster or from a member that is behind.
+    /// False if the response comes from another cluster or from a lagging member.
     func admits(_ header: Etcd.ResponseHeader) -> Bool { contradiction(header) == nil }
 
-    /// Why the newest state of a cluster can't be a later one of this.
+    /// Explains why a linearizable response cannot come from the same cluster; nil if it can.
     func contradiction(_ newest: Etcd.ResponseHeader) -> String? {
         if id != 0, newest.clusterID != id {
-            return "its id is \(String(newest.clusterID, radix: 16)) and was "
+            return "its ID is \(String(newest.clusterID, radix: 16)) and was "
                 + String(id, radix: 16)
         }
         if newest.revision < revision {
@@ -245,9 +245,9 @@ struct SeenCluster: Equatable {
     }
 }
 
-/// Where a watch stands in the history, and what each response means: the part without I/O.
+/// The position of a watch in the revision history, updated from responses. Performs no I/O.
 struct WatchResumption: Equatable {
-    /// What a response comes to.
+    /// The action that a response requires.
     enum Step: Equatable {
         case established(revision: Int64)
         case tell(WatchNotice)
@@ -256,10 +256,10 @@ struct WatchResumption: Equatable {
         case refused(String)
     }
 
-    /// The revision to ask for next; 0 as long as the watch wants what happens from now on and
-    /// doesn't know yet when that is.
+    /// The revision to resume from; 0 until the server has fixed the start of a watch of future
+    /// changes.
     private(set) var nextRevision: Int64
-    /// The cluster that the place belongs to.
+    /// The cluster that `nextRevision` refers to.
     var seen = SeenCluster()
 
     init(startRevision: Int64) {
@@ -272,13 +272,14 @@ struct WatchResumption: Equatable {
             return .ended(.compacted(revision: response.compactRevision))
         }
         if response.created {
-            // "From now on" begins behind the revision that the answer names: from here on the
-            // place is fixed, and an interruption can't lose what happens next.
+            // A watch of future changes starts after the response's revision. Record that position,
+            // so that an interruption cannot lose the next change.
             if nextRevision == 0 { nextRevision = response.header.revision + 1 }
             return .established(revision: response.header.revision)
         }
         guard let last = response.events.last else {
-            // Progress of a whole stream names no watch; a lagging member may name the past.
+            // A progress notification. A lagging member can report a revision that was already
+            // delivered.
             guard response.header.revision >= nextRevision else { return .nothing }
             nextRevision = response.header.revision + 1
             return .tell(.progress(revision: response.header.revision))
@@ -289,7 +290,7 @@ struct WatchResumption: Equatable {
 }
 
 extension KVClient {
-    /// Follows changes; ask for them one by one with `next`.
+    /// Creates a watch. It connects on the first call of `next`.
     public func watch(_ options: WatchOptions) -> Watch {
         Watch(self, options)
     }

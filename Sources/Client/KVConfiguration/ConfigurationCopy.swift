@@ -1,20 +1,20 @@
 import FileAccess
 import JSONCoding
 
-/// A file that keeps what was known last, for a start at which no server answers. Only its owner
-/// may read it.
+/// The cache file with the last known configuration, used if no endpoint is reachable at startup.
+/// Only its owner can read it.
 ///
-/// Each line is a key as a JSON text, and its value: a JSON text as well, or base64 if it isn't
-/// UTF-8.
+/// Each line holds a key as a JSON string and its value, as a JSON string or, if it is not UTF-8,
+/// in base64.
 struct ConfigurationCopy: Sendable {
     let path: String
 
-    /// Why a copy couldn't be written.
+    /// A failure to write the file.
     typealias Fault = FileError
 
     private var file: LocalCacheFile { LocalCacheFile(path: path, isPrivate: true) }
 
-    /// Replaces the copy as a whole.
+    /// Replaces the file atomically.
     func keep(_ pairs: [(key: String, value: [UInt8])]) throws(Fault) {
         try file.write(
             pairs.map { key, value in
@@ -23,7 +23,7 @@ struct ConfigurationCopy: Sendable {
             })
     }
 
-    /// What was kept; nil if there is no copy. A line that makes no sense is left out.
+    /// The cached pairs; nil if the file does not exist. Malformed lines are skipped.
     func read() -> [(key: String, value: [UInt8])]? {
         file.read()?.compactMap { key, payload in
             var reader = JSONReader(payload, maxDepth: 1)

@@ -1,51 +1,51 @@
 import Configuration
 import JSONCoding
 
-/// What stands under a name, before it is turned into what was asked for.
+/// The stored value of a setting, before conversion to the requested type.
 struct FoundValue {
-    /// The key, and the name in its document if it is a part of one.
+    /// The key, and the path within its document if there is one. Used in errors.
     let place: String
-    /// Errors don't repeat it then.
+    /// Errors do not quote a secret value.
     let isSecret: Bool
-    /// The value as it is stored; nil for a part of a document.
+    /// The stored bytes; nil for a part of a document.
     let bytes: [UInt8]?
-    /// Nil for a plain text.
+    /// Nil for a plain string.
     let document: StoredDocument?
 
-    /// Characters of a value that an error repeats.
+    /// The number of characters of a value that an error quotes.
     private static let maxQuotedCharacters = 60
 
     func content(as type: ConfigType) throws(KVConfigurationError) -> ConfigContent {
         switch type {
         case .string: .string(try text())
-        case .int: .int(try one("a whole number", Self.integer))
+        case .int: .int(try one("an integer", Self.integer))
         case .double: .double(try one("a number", Self.number))
         case .bool: .bool(try one("true or false", Self.truth))
         case .bytes: .bytes(try binary())
         case .stringArray: .stringArray(try texts())
-        case .intArray: .intArray(try each("whole numbers", Self.integer))
+        case .intArray: .intArray(try each("integers", Self.integer))
         case .doubleArray: .doubleArray(try each("numbers", Self.number))
         case .boolArray: .boolArray(try each("true or false", Self.truth))
         case .byteChunkArray: .byteChunkArray(try each("base64", Self.base64))
         }
     }
 
-    // MARK: - One value
+    // MARK: - Scalars
 
     private func text() throws(KVConfigurationError) -> String {
         if let bytes {
             guard let text = String(validating: bytes, as: UTF8.self) else {
-                throw fault("a text was asked for, and the value isn't UTF-8")
+                throw fault("expected a string, but the value is not UTF-8")
             }
             return text
         }
         guard case .text(let text) = document else {
-            throw fault("a single value was asked for, and this is a list")
+            throw fault("expected a scalar, but the value is a list")
         }
         return text
     }
 
-    /// A document is text, so bytes are written in base64 there.
+    /// The bytes of a key, or of a base64 string within a document.
     private func binary() throws(KVConfigurationError) -> [UInt8] {
         guard let bytes else { return try one("base64", Self.base64) }
         return bytes
@@ -61,18 +61,18 @@ struct FoundValue {
 
     // MARK: - Lists
 
-    /// The elements of a list in JSON or YAML, or else what stands between commas.
+    /// The elements of a JSON or YAML list, or of a comma-separated string.
     private func texts() throws(KVConfigurationError) -> [String] {
         switch document {
         case .list(let texts): return texts
         case .mixedList:
             throw fault(
-                "a list of single values was asked for, and this one holds lists, maps or null")
+                "expected a list of scalars, but the list contains lists, maps or null")
         case .text, .map, nil:
             let text = try text()
             let start = Self.trimmed(text).first
             guard start != "[", start != "{" else {
-                throw fault(#"a list was asked for; write it as ["a", "b"] or as a, b"#)
+                throw fault(#"expected a list; write it as ["a", "b"] or as a, b"#)
             }
             return text.split(separator: ",").map { String(Self.trimmed($0)) }
         }
@@ -91,10 +91,10 @@ struct FoundValue {
         return values
     }
 
-    // MARK: - Texts
+    // MARK: - Parsing
 
     private static func integer(_ text: Substring) -> Int? {
-        // A document may have it as 8e1 or 80.0.
+        // A document can write an integer as 8e1 or 80.0.
         Int(text) ?? DecimalNumber(text.utf8)?.integer()
     }
 
@@ -110,18 +110,18 @@ struct FoundValue {
 
     private static func base64(_ text: Substring) -> [UInt8]? { Base64.decode(Array(text.utf8)) }
 
-    /// A file that was stored ends with an end of line, which belongs to no number.
+    /// Trims whitespace, such as the trailing newline of a value that was stored from a file.
     private static func trimmed(_ text: some StringProtocol) -> Substring {
         let text = Substring(text).drop(while: \.isWhitespace)
         return text.lastIndex { !$0.isWhitespace }.map { text[...$0] } ?? ""
     }
 
-    // MARK: - Faults
+    // MARK: - Errors
 
     private func mismatch(_ wanted: String, _ text: String) -> KVConfigurationError {
         let shown = JSON.quoted(String(text.prefix(Self.maxQuotedCharacters)))
         return fault(
-            "\(wanted) was asked for, and \(isSecret ? "the secret value" : shown) isn't that")
+            "expected \(wanted), but found \(isSecret ? "a different secret value" : shown)")
     }
 
     private func fault(_ cause: String) -> KVConfigurationError {
@@ -129,13 +129,13 @@ struct FoundValue {
     }
 }
 
-/// Why a value can't be had as what was asked for.
+/// A stored value cannot be converted to the requested type.
 public struct KVConfigurationError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The key in the store, and the name in its document if it holds one.
+    /// The key in the store, and the path within its document if there is one.
     public let place: String
-    /// What was asked for, and what there is instead; a secret value isn't repeated.
+    /// The expected type and the actual value. Secret values are not quoted.
     public let cause: String
 
-    /// One line for humans.
+    /// A one-line message.
     public var description: String { "\(place): \(cause)" }
 }

@@ -3,12 +3,12 @@ import Logging
 import ServiceLifecycle
 
 extension KVConfigurationProvider: Service {
-    /// How long it waits after the store has refused it, before it asks again.
+    /// The delay before retrying after the server has rejected the watch.
     private static let pauseAfterRefusal = Duration.seconds(10)
 
-    /// Follows the store until the service group shuts down, or the task is cancelled.
+    /// Applies changes from the store until the service group shuts down or the task is cancelled.
     ///
-    /// It doesn't fail: whatever happens to the store, the program goes on with what is known.
+    /// It never fails: if the store is unavailable, the program keeps the last known configuration.
     public func run() async throws {
         await cancelWhenGracefulShutdown { await self.follow() }
     }
@@ -24,15 +24,16 @@ extension KVConfigurationProvider: Service {
             } catch {
                 setCutOff(true)
                 options.logger.error(
-                    "the store refuses to tell the configuration; what is known still counts",
+                    "the server rejected the watch; using the last known configuration",
                     metadata: ["prefix": "\(prefix)", "error": "\(error)"])
-                // A right that was taken away may be given back.
+                // Retry, because a revoked permission may be granted again.
                 try? await Task.sleep(for: pauseAfterRefusal)
             }
         }
     }
 
-    /// Tells the cluster what this program runs. Without a right to, it goes on all the same.
+    /// Reports the applied revision to the cluster. A failure, such as a missing permission, is
+    /// only logged.
     private func report(_ notice: RangeNotice) async {
         guard let reports else { return }
         switch notice {
@@ -41,7 +42,7 @@ extension KVConfigurationProvider: Service {
                 try await reports.runs(revision)
             } catch {
                 options.logger.warning(
-                    "the cluster isn't told which configuration this program runs",
+                    "cannot report the applied revision to the cluster",
                     metadata: ["error": "\(error)"])
             }
         case .interrupted, .resumed: break
@@ -58,7 +59,7 @@ extension KVConfigurationProvider: Service {
         case .interrupted(let error):
             setCutOff(true)
             options.logger.warning(
-                "no server tells the configuration; what is known still counts",
+                "no endpoint is reachable; using the last known configuration",
                 metadata: ["error": "\(error)"])
         case .resumed: noteConnection()
         }
@@ -66,6 +67,6 @@ extension KVConfigurationProvider: Service {
 
     private func noteConnection() {
         guard setCutOff(false) else { return }
-        options.logger.notice("the store tells the configuration again")
+        options.logger.notice("the connection is restored; the configuration is up to date")
     }
 }

@@ -1,15 +1,14 @@
-// KVConfiguration: a program's configuration, read from the store with Apple's swift-configuration.
+// KVConfiguration: a provider for Apple's swift-configuration that reads from the store.
 //
-// `http.port` stands under `/app/http/port`, or as `port` in a JSON or YAML document under
-// `/app/http`; the longest key counts. Values are texts and become what the reader asks for.
+// `http.port` is read from the key `/app/http/port`, or from `port` in a JSON or YAML document at
+// `/app/http`. The longest key takes precedence. Values are converted to the requested type.
 //
-// Promises. Reading costs no call: what is known is in memory. While `run` goes on, a change is
-// there as soon as the store tells it, all of a revision at once. Without a server what was known
-// last counts, and at a start the copy on disk. A document that becomes unreadable is read as it
-// was before.
+// Guarantees. Reads are served from memory. While `run` is active, each revision is applied
+// atomically as soon as it arrives. During an outage the last known values remain, and at startup
+// the cache file supplies them. If a document becomes invalid, its last valid version stays in use.
 //
-// Caveats. Whoever doesn't let `run` go on has the configuration of the start. Secrets are hidden
-// from logs and from the copy only under the names that the caller gives.
+// Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
+// `Options.secrets` are hidden from logs and from the cache file.
 
 import Configuration
 import KVClient
@@ -17,29 +16,30 @@ import KVRollouts
 import Logging
 import Synchronization
 
-/// Reads configuration from the store, and follows it as a service.
+/// A configuration provider that reads from the store and, run as a service, applies its changes.
 public final class KVConfigurationProvider: Sendable {
-    /// How a provider behaves.
+    /// The settings of a provider.
     public struct Options: Sendable {
-        /// Names of secret values, such as `db.password`. A name stands for all that is below it,
-        /// too, and the empty one for everything.
+        /// The names of secret values, such as `db.password`. A name also covers everything below
+        /// it, and the empty name covers all values.
         public var secrets: [String] = []
-        /// A file that keeps what was known last, for a start at which no server answers.
+        /// A file that caches the last known configuration, for startup while no endpoint is
+        /// reachable.
         public var copyPath: String?
-        /// Whether secrets are kept there as well.
+        /// Whether the cache file includes secrets.
         public var copiesSecrets = false
-        /// Whether to start without any values if no server answers and there is no copy.
+        /// Whether to start with no values if no endpoint is reachable and there is no cache file.
         public var mayStartEmpty = false
-        /// Who reads, if rollouts may give this program new values before others. The cluster hears then which
-        /// revision it runs; `refuse` says that it can't work with what it got.
+        /// The identity under which the program takes part in rollouts. The provider then reports
+        /// the applied revision to the cluster, and `reportFailure` rejects a configuration.
         public var instance: InstanceIdentity?
-        /// Whether keys named like `application.yaml`, `app.json`, `app.properties` or `.env` supply
-        /// their settings to the directory that they are in.
+        /// Whether keys named like `application.yaml`, `app.json`, `app.properties` or `.env`
+        /// supply their settings to the directory that they are in.
         public var expandsDocuments: Bool = false
-        /// Hears when the store can't be read, and when it can again.
+        /// Receives connection losses and recoveries, and invalid documents.
         public var logger = Logger(label: "KVConfiguration")
 
-        /// Nothing is secret, and there is no copy.
+        /// Creates options without secrets or a cache file.
         public init() {}
     }
 
@@ -52,7 +52,7 @@ public final class KVConfigurationProvider: Sendable {
 
     private struct State {
         var configuration: StoredConfiguration
-        /// Whether what is known may be old, because the store doesn't tell.
+        /// Whether the watch is interrupted, so that the configuration may be stale.
         var isCutOff = false
         var watchers = 0
         var valueWatchers: [Int: ValueWatcher] = [:]
@@ -63,8 +63,8 @@ public final class KVConfigurationProvider: Sendable {
             return watchers
         }
 
-        /// Tells a new configuration to those whom it concerns. Within the lock, so that nobody
-        /// hears of an older one later.
+        /// Notifies the affected watchers. This runs under the lock, so that updates cannot be
+        /// reordered.
         mutating func tell() {
             for watcher in snapshotWatchers.values { watcher.yield(configuration) }
             for (id, watcher) in valueWatchers {
@@ -79,17 +79,17 @@ public final class KVConfigurationProvider: Sendable {
     /// `KVConfigurationProvider[/app/]`.
     public let providerName: String
     let client: KVClient
-    /// What all keys begin with.
+    /// The common prefix of all keys.
     let prefix: String
     let options: Options
-    /// Where an instance says what it runs.
+    /// Reports the subscriber's status; nil without a subscriber.
     let reports: InstanceReports?
     private let state: Mutex<State>
 
-    /// Reads what stands below a prefix; a slash at its end may be left out. If no server answers,
-    /// it reads the copy.
+    /// Reads the configuration under a prefix, whose trailing slash is optional. If no endpoint is
+    /// reachable, reads the cache file instead.
     ///
-    /// It throws if there is none, or if the server refuses.
+    /// Throws if neither is available, or if the server rejects the request.
     public convenience init(
         _ client: KVClient, prefix: String, options: Options = Options()
     ) async throws {
@@ -103,14 +103,15 @@ public final class KVConfigurationProvider: Sendable {
                 update { $0.replace(with: cached) }
             }
             update { $0.replace(with: pairs) }
-            // Even if there is nothing: a copy from before would be wrong then.
+            // Write the file even for an empty configuration, because an older cache would be
+            // wrong.
             keepCopy()
         case nil: throw CancellationError()
-        case .changes, .resumed: preconditionFailure("the state comes first")
+        case .changes, .resumed: preconditionFailure("the first update must be the initial state")
         }
     }
 
-    /// A provider without values.
+    /// Creates a provider without values.
     init(knowingNothing client: KVClient, prefix: String, options: Options) {
         self.client = client
         self.prefix = prefix.isEmpty || prefix.hasSuffix("/") ? prefix : prefix + "/"
@@ -127,7 +128,7 @@ public final class KVConfigurationProvider: Sendable {
                     expandsDocuments: options.expandsDocuments)))
     }
 
-    /// What stands below the prefix, as this program is to see it.
+    /// The updates of the prefix, including staged values if the program is a subscriber.
     var followed: SeenRange {
         guard let instance = options.instance else {
             return .plain(client.follow(.prefix(prefix)))
@@ -135,15 +136,16 @@ public final class KVConfigurationProvider: Sendable {
         return .instance(
             client.follow(.prefix(prefix), as: instance, reports: reports) { [options] error in
                 options.logger.warning(
-                    "rollouts can't be read, so this program has the stable configuration",
+                    "cannot read rollouts; using the stable configuration",
                     metadata: ["error": "\(error)"])
             })
     }
 
-    /// Says that this program can't work with the newest configuration, and goes on with what it had. If a rollout
-    /// gave it, all get their old values back, unless the rollout was told to go on.
+    /// Reports that the program cannot apply the latest configuration and keeps its previous one.
+    /// If the values came from a rollout, all subscribers revert, unless the rollout continues on
+    /// failure.
     ///
-    /// Without `Options.instance` nobody hears of it.
+    /// This has no effect without `Options.subscriber`.
     public func refuse(_ reason: String) async throws(KVClientError) {
         try await reports?.refuses(reason)
     }
@@ -153,11 +155,11 @@ public final class KVConfigurationProvider: Sendable {
         if let path = options.copyPath, let pairs = ConfigurationCopy(path: path).read() {
             update { $0.replace(with: pairs) }
             options.logger.warning(
-                "no server answers; the configuration comes from the last good copy",
+                "no endpoint is reachable; using the configuration from the cache file",
                 metadata: ["path": "\(path)", "error": "\(error)"])
         } else if options.mayStartEmpty {
             options.logger.warning(
-                "no server answers, and there is no copy; the configuration is empty",
+                "no endpoint is reachable and there is no cache file; the configuration is empty",
                 metadata: ["error": "\(error)"])
         } else {
             throw error
@@ -166,10 +168,10 @@ public final class KVConfigurationProvider: Sendable {
 
     // MARK: - Changes
 
-    /// The configuration as it is now.
+    /// The current configuration.
     var current: StoredConfiguration { state.withLock { $0.configuration } }
 
-    /// Changes the configuration, and tells whether it is another one.
+    /// Modifies the configuration, and returns whether it changed.
     @discardableResult
     func update(_ change: (inout StoredConfiguration) -> StoredConfiguration.Taken) -> Bool {
         let taken = state.withLock { state in
@@ -181,7 +183,7 @@ public final class KVConfigurationProvider: Sendable {
         return taken.isDifferent
     }
 
-    /// Notes whether the store tells what it holds; returns what was so before.
+    /// Records whether the watch is interrupted, and returns the previous value.
     @discardableResult
     func setCutOff(_ isCutOff: Bool) -> Bool {
         state.withLock { state in
@@ -190,31 +192,30 @@ public final class KVConfigurationProvider: Sendable {
         }
     }
 
-    /// Writes the copy, if one is wanted. It is a help for bad days; without it today's work goes
-    /// on.
+    /// Writes the cache file, if one is configured. A failure is only logged.
     func keepCopy() {
         guard let path = options.copyPath else { return }
         do throws(ConfigurationCopy.Fault) {
             try ConfigurationCopy(path: path).keep(
                 current.pairs(withSecrets: options.copiesSecrets))
         } catch {
-            options.logger.warning("there is no new copy of the configuration: \(error)")
+            options.logger.warning("cannot write the configuration's cache file: \(error)")
         }
     }
 }
 
 extension KVConfigurationProvider: CustomStringConvertible {
-    /// The name, and how many keys there are.
+    /// The provider's name and its number of keys.
     public var description: String { current.description }
 }
 
 extension KVConfigurationProvider: ConfigProvider {
-    /// What is known of a value.
+    /// Returns a value from memory.
     public func value(forKey key: AbsoluteConfigKey, type: ConfigType) throws -> LookupResult {
         try current.value(forKey: key, type: type)
     }
 
-    /// Asks the store for a value; fails if no server answers.
+    /// Reads a value from the store. Throws if no endpoint is reachable.
     public func fetchValue(
         forKey key: AbsoluteConfigKey, type: ConfigType
     ) async throws -> LookupResult {
@@ -232,7 +233,7 @@ extension KVConfigurationProvider: ConfigProvider {
             _ = configuration.replace(with: pairs)
             return try configuration.value(forKey: key, type: type)
         }
-        // The key itself, and those above it, which may hold documents; all at one revision.
+        // Read the key and its ancestors, which may hold documents, at one revision.
         let keys = (0...key.components.count)
             .map { configuration.key(of: key.components.prefix($0)) }.filter { !$0.isEmpty }
         _ = configuration.replace(
@@ -240,7 +241,7 @@ extension KVConfigurationProvider: ConfigProvider {
         return try configuration.value(forKey: key, type: type)
     }
 
-    /// Hands on what is known of a value, and each value after it.
+    /// Delivers the current value, and then each change of it.
     nonisolated(nonsending) public func watchValue<Return: ~Copyable>(
         forKey key: AbsoluteConfigKey, type: ConfigType,
         updatesHandler:
@@ -262,10 +263,10 @@ extension KVConfigurationProvider: ConfigProvider {
         return try await updatesHandler(ConfigUpdatesAsyncSequence(stream))
     }
 
-    /// All values as they are now; later changes don't touch them.
+    /// Returns an immutable snapshot of all values.
     public func snapshot() -> any ConfigSnapshot { current }
 
-    /// Hands on all values as they are now, and again after each change.
+    /// Delivers the current snapshot, and a new one after each change.
     nonisolated(nonsending) public func watchSnapshot<Return: ~Copyable>(
         updatesHandler:
             nonisolated(nonsending) (

@@ -1,14 +1,14 @@
-/// Names of secret values. Each stands for all that is below it, too.
+/// The names of secret values. Each name also covers everything below it.
 struct SecretNames: Sendable {
     private let names: [[Substring]]
 
-    /// Names as in a configuration, `db.password`, or as in the store, `db/password`. The empty one
-    /// means everything.
+    /// Accepts setting names (`db.password`) and key paths (`db/password`). The empty name covers
+    /// all values.
     init(_ names: [String]) {
         self.names = names.map(Self.parts)
     }
 
-    /// Whether what stands under a name is secret.
+    /// Whether the value with this name is secret.
     func cover(_ name: String) -> Bool {
         guard !names.isEmpty else { return false }
         let name = Self.parts(name)
@@ -25,7 +25,7 @@ struct SecretNames: Sendable {
         }
     }
 
-    /// Whether a document under a name would hold secrets.
+    /// Whether a document with this name can contain secrets.
     func reachBelow(_ name: String) -> Bool {
         guard !names.isEmpty else { return false }
         let name = Self.parts(name)

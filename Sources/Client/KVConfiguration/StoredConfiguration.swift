@@ -2,21 +2,21 @@ import ConfigDocuments
 import Configuration
 import KVClient
 
-/// The configuration below a prefix of the store at one moment: a value without I/O.
+/// A snapshot of the configuration under a prefix. Performs no I/O.
 struct StoredConfiguration: Sendable {
     /// A key's value.
     struct Entry: Equatable, Sendable {
-        /// What a value is besides its bytes.
+        /// The result of parsing a value.
         enum Reading: Equatable, Sendable {
             case plain
             case document(StoredDocument)
-            /// It begins like a document; why it isn't one.
+            /// The value starts like a document but is invalid, for this reason.
             case broken(String)
         }
 
         let value: [UInt8]
         let reading: Reading
-        /// Why the value can't be read, if a former one counts in its place.
+        /// The parse error, if the previous valid document is used in place of this value.
         let slip: String?
         /// Set if the key holds a file whose settings belong to the key's directory.
         let format: DocumentFormat?
@@ -28,9 +28,8 @@ struct StoredConfiguration: Sendable {
             let content: StoredDocument
         }
 
-        /// - Parameter former: what stood under the key before. If that was a document with names
-        ///   and the new value is a broken one, the old one is read on: a slip of the pen must not
-        ///   take values away.
+        /// - Parameter former: the key's previous entry. If that was a map and the new value is an
+        ///   invalid document, the map stays in use, so that a typo does not remove settings.
         init(_ value: [UInt8], format: DocumentFormat?, replacing former: Entry?) {
             (self.value, self.format) = (value, format)
             let replacesMap = if case .document(.map)? = former?.reading { true } else { false }
@@ -55,17 +54,17 @@ struct StoredConfiguration: Sendable {
         }
     }
 
-    /// What came of taking something in.
+    /// The result of an update.
     struct Taken {
         var isDifferent = false
-        /// Documents that were fit for use and aren't any more.
+        /// The errors of documents that were valid before this update.
         var slips: [KVConfigurationError] = []
     }
 
     let providerName: String
     let prefix: String
     let secrets: SecretNames
-    /// By what follows the prefix in their keys.
+    /// Indexed by key, without the prefix.
     private(set) var entries: [String: Entry] = [:]
 
     private let expandsDocuments: Bool
@@ -80,9 +79,9 @@ struct StoredConfiguration: Sendable {
         self.secrets = secrets
     }
 
-    // MARK: - Taking in what the store tells
+    // MARK: - Updates
 
-    /// Takes all keys as they are now.
+    /// Replaces all entries.
     mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> Taken {
         let before = entries
         (entries, files) = ([:], [:])
@@ -95,12 +94,11 @@ struct StoredConfiguration: Sendable {
         return taken
     }
 
-    /// Takes all keys as they are now.
     mutating func replace(with pairs: [Etcd.KeyValue]) -> Taken {
         replace(with: pairs.map { ($0.keyText, Array($0.value)) })
     }
 
-    /// Takes changes.
+    /// Applies watch events.
     mutating func apply(_ events: [Etcd.Event]) -> Taken {
         var taken = Taken()
         for event in events {
@@ -127,10 +125,10 @@ struct StoredConfiguration: Sendable {
         guard let slip = entry.slip else { return }
         taken.slips.append(
             KVConfigurationError(
-                place: prefix + name, cause: "\(slip); what it said before still counts"))
+                place: prefix + name, cause: "\(slip); the previous version stays in use"))
     }
 
-    /// What follows the prefix in a key.
+    /// The key without the prefix.
     private func name(of key: String) -> String? {
         key.hasPrefix(prefix) ? String(key.dropFirst(prefix.count)) : nil
     }
@@ -139,12 +137,12 @@ struct StoredConfiguration: Sendable {
         String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
     }
 
-    // MARK: - Looking up
+    // MARK: - Lookup
 
-    /// The key in the store that a name stands for.
+    /// The store key for a setting's name.
     func key(of name: some Sequence<String>) -> String { prefix + name.joined(separator: "/") }
 
-    /// The longest key counts: a document further up says only what no key below it says.
+    /// Finds a setting. The longest key takes precedence over documents at its ancestors.
     private func find(_ name: [String]) throws(KVConfigurationError) -> FoundValue? {
         for count in stride(from: name.count, through: 0, by: -1) {
             let above = name.prefix(count).joined(separator: "/")
@@ -186,7 +184,7 @@ struct StoredConfiguration: Sendable {
         case .plain: return nil
         case .broken(let reason):
             throw KVConfigurationError(
-                place: prefix + entryName, cause: "a document was looked for, and \(reason)")
+                place: prefix + entryName, cause: "invalid document: \(reason)")
         case .document(let document):
             let rest = name.dropFirst(count)
             guard let part = document.find(rest, in: entry.format ?? .yaml) else { return nil }
@@ -213,15 +211,15 @@ struct StoredConfiguration: Sendable {
             place: prefix + name, isSecret: isSecret, bytes: entry.value, document: document)
     }
 
-    /// What precedes the names of a document's settings.
+    /// The path that a document's settings are relative to.
     private func scope(of entry: Entry, _ name: String) -> String {
         entry.format == nil ? name : Self.directory(of: name)
     }
 
-    // MARK: - What a copy keeps
+    // MARK: - Cache file contents
 
-    /// All keys in order with their values; without secrets if asked so, and then without the parts
-    /// of documents that are secret. A broken document is replaced by its last valid version.
+    /// All pairs, sorted by key. Without `withSecrets`, secret keys and the secret parts of
+    /// documents are omitted. An invalid document is replaced by its last valid version.
     func pairs(withSecrets: Bool) -> [(key: String, value: [UInt8])] {
         entries.sorted { $0.key < $1.key }.compactMap { name, entry in
             let value = entry.lastValid?.value ?? entry.value
@@ -231,7 +229,8 @@ struct StoredConfiguration: Sendable {
             guard secrets.reachBelow(scope), entry.reading != .plain else {
                 return (prefix + name, value)
             }
-            // Without a valid version, there is no telling what in it is secret.
+            // Without a valid version the secret parts cannot be identified, so omit the whole
+            // document.
             let text = entry.lastValid?.content.text(
                 without: secrets, at: scope, format: entry.format)
             return text.map { (prefix + name, Array($0.utf8)) }
@@ -244,7 +243,7 @@ extension StoredConfiguration: ConfigSnapshot {
         try lookUp(key, type).get()
     }
 
-    /// The same as a value that can be compared.
+    /// Like `value(forKey:type:)`, but returns an equatable result.
     func lookUp(
         _ key: AbsoluteConfigKey, _ type: ConfigType
     ) -> Result<LookupResult, KVConfigurationError> {
@@ -260,6 +259,6 @@ extension StoredConfiguration: ConfigSnapshot {
 }
 
 extension StoredConfiguration: CustomStringConvertible {
-    /// Without values, as some may be secret.
+    /// Omits the values, because some may be secret.
     var description: String { "\(providerName)[\(entries.count) keys]" }
 }

@@ -7,7 +7,7 @@ extension StoredDocument {
         do throws(DocumentError) {
             return StoredDocument(try DocumentReader.read(value, as: format))
         } catch {
-            throw Fault(reason: "line \(error.line) can't be read: \(error.reason)")
+            throw Fault(reason: "cannot parse line \(error.line): \(error.reason)")
         }
     }
 
@@ -46,8 +46,8 @@ extension StoredDocument {
     /// The document without its secrets, for the cache file; nil if all of it is secret.
     ///
     /// - Parameters:
-    ///   - name: what precedes the names of its settings.
-    ///   - format: that of the key; nil for a document that is recognized by its content.
+    ///   - name: the path that its settings are relative to.
+    ///   - format: the key's format; nil for a document that is recognized by its content.
     func text(without secrets: SecretNames, at name: String, format: DocumentFormat?) -> String? {
         guard format == .properties || format == .env, case .map(let members) = self else {
             return json(without: secrets, at: name)?.text

@@ -1,29 +1,27 @@
 import ConfigDocuments
 import YAMLParsing
 
-/// A value that holds a part of the configuration, written as JSON or YAML.
+/// A parsed JSON or YAML value that holds part of the configuration.
 indirect enum StoredDocument: Equatable, Sendable {
-    /// A text, a number or a truth value, as it is written.
+    /// A string, number or boolean, in its original spelling.
     case text(String)
     case list([String])
     case map([String: StoredDocument])
-    /// A list of more than texts, which no value of a configuration can be.
+    /// A list with elements that are not scalars. No configuration type can represent it.
     case mixedList
 
-    /// Why a text that begins like a document isn't one. It repeats nothing of the text, which may
-    /// be secret.
+    /// A parse error. It never quotes the document, which may be secret.
     struct Fault: Error, Equatable {
-        /// Follows "and".
         let reason: String
     }
 
-    /// Lists and maps that may stand in each other.
+    /// The maximum nesting depth of lists and maps.
     static let maxDepth = 32
 
-    /// The document that a value is; nil if it is a plain text, or no text at all.
+    /// Parses a value. Returns nil for a plain string or binary data.
     ///
-    /// - Parameter replacesMap: whether the key held a map before. Then a text is taken as a broken
-    ///   document even if the damage precedes its first setting.
+    /// - Parameter replacesMap: whether the key held a map before. If so, the value is treated as
+    ///   an invalid document even if the error precedes its first setting.
     static func read(_ value: [UInt8], replacesMap: Bool = false) throws(Fault) -> StoredDocument? {
         let start = value.first { $0 != 0x20 && $0 != 0x0a && $0 != 0x0d && $0 != 0x09 }
         let mayBeList = start == UInt8(ascii: "[") || start == UInt8(ascii: "-")
@@ -32,7 +30,8 @@ indirect enum StoredDocument: Equatable, Sendable {
                 || value.contains(UInt8(ascii: ":"))
         else { return nil }
         if start == UInt8(ascii: "{") || start == UInt8(ascii: "[") {
-            // libyaml doesn't read all JSON: it refuses half of the escapes beyond \uFFFF.
+            // libyaml does not accept all JSON: it rejects the surrogate pairs that escape
+            // characters above U+FFFF.
             if let root = try? YAMLNode.parseJSON(value, maxDepth: maxDepth) {
                 return try convert(root)
             }
@@ -40,7 +39,7 @@ indirect enum StoredDocument: Equatable, Sendable {
         return try readYAML(value, replacesMap: replacesMap)
     }
 
-    /// What stands under a name. A document may have parts of it in one piece: `{"http.port": 80}`.
+    /// Looks up a path. A property name can span several components: `{"http.port": 80}`.
     func find(_ name: ArraySlice<String>) -> StoredDocument? {
         guard !name.isEmpty else { return self }
         guard case .map(let members) = self else { return nil }
@@ -80,13 +79,13 @@ indirect enum StoredDocument: Equatable, Sendable {
     private static func reason(for error: YAMLError) -> String {
         switch error.kind {
         case .tooDeep: error.summary
-        case .secondDocument: "something follows it in line \(error.line)"
+        case .secondDocument: "a second document starts in line \(error.line)"
         // The name is not quoted: it may be a password that lacks its quotes.
         case .undefinedAlias:
             "line \(error.line) refers to an undefined anchor with *; "
                 + "write the value out, or put quotes around it"
         case .encoding, .syntax, .aliasNotAllowed, .duplicateKey, .excessiveAliasing:
-            "line \(error.line) can't be read: \(error.summary)"
+            "cannot parse line \(error.line): \(error.summary)"
         }
     }
 
@@ -94,7 +93,7 @@ indirect enum StoredDocument: Equatable, Sendable {
         do throws(DocumentError) {
             return StoredDocument(try DocumentNode(node))
         } catch {
-            throw Fault(reason: "line \(error.line) has a name that is no text")
+            throw Fault(reason: "line \(error.line) has a key that is not a string")
         }
     }
 

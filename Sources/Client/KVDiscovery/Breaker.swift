@@ -1,39 +1,41 @@
-/// Keeps an instance out that fails, and tries it again carefully.
+/// A circuit breaker for one service instance.
 ///
-/// Closed, it lets everything through. After some failures in a row it opens, and nothing gets through for a
-/// while. Then, half open, one try decides: closed again, or open for twice as long.
+/// While closed, it admits all requests. After consecutive failures it opens and admits none for a
+/// backoff period. It then becomes half open and admits one trial, which closes it or opens it for
+/// twice as long.
 public struct Breaker: Equatable, Sendable {
-    /// When it opens, and for how long.
+    /// The failure threshold and backoff of a circuit breaker.
     public struct Limits: Equatable, Sendable {
-        /// Failures in a row that open it.
+        /// The number of consecutive failures that opens the breaker.
         public var failures = 3
-        /// How long it stays open at first.
+        /// How long the breaker stays open the first time.
         public var firstPause = Duration.seconds(1)
-        /// How long it stays open at most.
+        /// The longest time that the breaker stays open.
         public var longestPause = Duration.seconds(30)
 
-        /// Limits that suit services of one data centre.
+        /// Creates limits that suit services within one data center.
         public init() {}
     }
 
-    /// What a breaker does.
+    /// The state of a circuit breaker.
     public enum State: Equatable, Sendable {
         case closed(failures: Int)
         case open(until: ContinuousClock.Instant, pause: Duration)
-        /// One try is on its way; if nobody tells its outcome, there is another one after the pause.
+        /// A trial is in progress. If its outcome is never reported, another is admitted after the
+        /// backoff.
         case halfOpen(until: ContinuousClock.Instant, pause: Duration)
     }
 
-    /// What it does now.
+    /// The current state.
     public private(set) var state = State.closed(failures: 0)
     private let limits: Limits
 
-    /// A closed one.
+    /// Creates a closed breaker.
     public init(_ limits: Limits = Limits()) {
         self.limits = limits
     }
 
-    /// Whether a try may begin.
+    /// Whether a request may start.
     public func admits(at now: ContinuousClock.Instant) -> Bool {
         switch state {
         case .closed: true
@@ -41,7 +43,7 @@ public struct Breaker: Equatable, Sendable {
         }
     }
 
-    /// A try begins.
+    /// Records the start of a request.
     public mutating func begin(at now: ContinuousClock.Instant) {
         switch state {
         case .closed: break
@@ -50,19 +52,19 @@ public struct Breaker: Equatable, Sendable {
         }
     }
 
-    /// A try went well.
+    /// Records a success, which closes the breaker.
     public mutating func succeed() {
         state = .closed(failures: 0)
     }
 
-    /// A try failed.
+    /// Records a failure.
     public mutating func fail(at now: ContinuousClock.Instant) {
         switch state {
         case .closed(let failures) where failures + 1 < limits.failures:
             state = .closed(failures: failures + 1)
         case .closed: open(for: limits.firstPause, at: now)
         case .halfOpen(_, let pause): open(for: min(pause * 2, limits.longestPause), at: now)
-        // The outcome of a try from before; it says nothing new.
+        // The request started before the breaker opened, so its failure adds no information.
         case .open: break
         }
     }

@@ -2,7 +2,7 @@ import TextDecoding
 
 /// The key of an override is `PREFIX.override:SERVICE:KIND:ID`.
 ///
-/// It lies under the prefix of the instances, so one watch and one permission cover both. It has no
+/// It shares the prefix of the instances, so one watch and one permission cover both. It has no
 /// further slash, so readers that are unaware of overrides ignore it.
 extension InstanceKeys {
     /// Which setting an override key holds.
@@ -33,7 +33,7 @@ extension InstanceKeys {
         overridesPrefix(of: service) + kind.rawValue + ":" + Self.escaped(id, reserved: "%/")
     }
 
-    /// Whether a key lies among the overrides, even if it is malformed.
+    /// Whether a key has the override prefix, even if it is malformed.
     func isOverride(_ key: String) -> Bool {
         key.utf8.starts(with: overridesPrefix.utf8) && place(of: key) == nil
     }

@@ -1,40 +1,37 @@
-/// Where instances stand in the store.
+/// The layout of service instance keys in the store.
 public struct InstanceKeys: Hashable, Sendable {
-    /// The folder, inside of the one for services, of those that aren't to be used.
+    /// The path component under which instances that are out of service are stored.
     static let outOfService = ".critical"
 
-    /// What all keys begin with, with a slash at the end.
+    /// The common prefix of all keys, with a trailing slash.
     public let prefix: String
 
-    /// Keys in a folder, by default `/services/`.
+    /// Creates a layout under a prefix, whose trailing slash is optional.
     public init(folder: String = "/services/") {
         prefix = folder.isEmpty || folder.hasSuffix("/") ? folder : folder + "/"
     }
 
-    /// Where an instance belongs while it is in a state.
+    /// The key of an instance, which depends on whether it is in service.
     public func key(service: String, id: String, isInService: Bool) -> String {
         prefix + (isInService ? "" : Self.outOfService + "/") + service + "/" + id
     }
 
-    /// What all keys of a service's instances in service begin with.
+    /// The key prefix of a service's instances that are in service.
     public func folder(of service: String) -> String { "\(prefix)\(service)/" }
 
-    /// What all keys of a service's other instances begin with.
+    /// The key prefix of a service's instances that are out of service.
     public func folderOutOfService(of service: String) -> String {
         "\(prefix)\(Self.outOfService)/\(service)/"
     }
 
-    /// What a key says by itself.
+    /// The parts of an instance's key.
     package struct Place: Hashable, Sendable {
-        /// The service's name.
         package let service: String
-        /// The instance's id.
         package let id: String
-        /// Whether the instance may be used.
         package let isInService: Bool
     }
 
-    /// A key's place; nil if no instance can stand there.
+    /// Parses a key; nil if it is not an instance's key.
     package func place(of key: String) -> Place? {
         guard key.hasPrefix(prefix) else { return nil }
         var rest = key.dropFirst(prefix.count)
@@ -46,13 +43,13 @@ public struct InstanceKeys: Hashable, Sendable {
         return Place(service: String(rest[..<slash]), id: String(id), isInService: isInService)
     }
 
-    /// Why a text can't name a service or an instance; nil if it can.
+    /// Explains why a string is not a valid service name or instance ID; nil if it is valid.
     public static func fault(inName name: String) -> String? {
         if name.isEmpty { return "it is empty" }
-        if name.contains("/") { return "it holds a slash, which parts the keys" }
+        if name.contains("/") { return "it contains a slash, which separates the parts of a key" }
         if name.hasPrefix(".") { return "it begins with a dot" }
         if name.unicodeScalars.contains(where: { $0.value < 0x21 || $0.value == 0x7f }) {
-            return "it holds a space or a control character"
+            return "it contains a space or a control character"
         }
         return nil
     }

@@ -1,21 +1,21 @@
 import JSONCoding
 import Settings
 
-/// Understands what stands under an instance's key, whoever wrote it:
+/// Parses an instance's value in any of the common formats:
 ///
-/// - a JSON object, ours or that of gRPC's resolver for etcd (`Addr`) or of SkyDNS (`host`, `port`),
+/// - a JSON object written by Martlet, gRPC's resolver for etcd (`Addr`) or SkyDNS (`host`,
+///   `port`),
 /// - `host:port`,
-/// - anything else, if the key's last part is `host:port`.
+/// - anything else, if the last component of the key is `host:port`.
 package enum InstanceReader {
-    /// Why a value is no instance.
+    /// A value that does not describe an instance.
     package struct Fault: Error, Hashable {
-        /// For whoever wrote it.
         package let reason: String
     }
 
     private static let maxDepth = 16
 
-    /// What a value says of the instance whose key has this place.
+    /// Parses the value of the key that `place` describes.
     package static func read(
         _ place: InstanceKeys.Place, value: [UInt8]
     ) throws(Fault) -> ServiceInstance {
@@ -42,12 +42,13 @@ package enum InstanceReader {
             }
             (instance.host, instance.port) = address
         }
-        // What stands among the critical ones isn't to be used, whatever its value says.
+        // An instance under the `.critical` prefix is out of service, whatever status its value
+        // has.
         if !place.isInService, instance.status.isInService { instance.status = .critical }
         return instance
     }
 
-    /// Host and port; a port has to be there, or any word would be an address.
+    /// Parses `host:port`. The port is required, because otherwise any word would be an address.
     static func address(_ text: String) -> (String, Int)? {
         guard let address = try? ServerAddress(text), let port = address.port, port > 0 else {
             return nil

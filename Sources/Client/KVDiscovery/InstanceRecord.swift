@@ -1,7 +1,7 @@
 import JSONCoding
 
-/// An instance as a JSON object. Its members mean the same to gRPC's resolver for etcd (`Op`, `Addr`, `Metadata`)
-/// and to readers of SkyDNS records (`host`, `port`, `weight`).
+/// The JSON form of an instance. It is compatible with gRPC's resolver for etcd (`Op`, `Addr`,
+/// `Metadata`) and with readers of SkyDNS records (`host`, `port`, `weight`).
 package struct InstanceRecord {
     private var host = ""
     private var port: Int?
@@ -21,7 +21,7 @@ package struct InstanceRecord {
     private var taggedAddresses: [String: ServiceInstance.TaggedAddress] = [:]
     private var applied: AppliedOverride?
 
-    /// The object that stands for an instance, in one line.
+    /// Encodes an instance as one line of JSON.
     package static func bytes(of instance: ServiceInstance) -> [UInt8] {
         var members: [(String, JSON)] = [
             ("Op", .integer(0)), ("Addr", .string(instance.address)),
@@ -119,7 +119,7 @@ package struct InstanceRecord {
         var reader = JSONReader(bytes, maxDepth: maxDepth)
         try reader.readObject { (reader, name) throws(JSONReader.Fault) in
             guard try reader.kind() != .null else { return try reader.skipValue() }
-            // Go's programs, which wrote most of what there is, don't mind capital letters.
+            // Match names case-insensitively, like the Go programs that write most records.
             switch String(decoding: name, as: UTF8.self).lowercased() {
             case "host": host = try reader.text()
             case "port": port = try reader.count(upTo: 65_535)
@@ -150,7 +150,7 @@ package struct InstanceRecord {
             default: try reader.skipValue()
             }
         }
-        guard reader.isAtEnd() else { throw reader.fault("something follows the object") }
+        guard reader.isAtEnd() else { throw reader.fault("unexpected data after the object") }
     }
 }
 
@@ -159,19 +159,19 @@ extension JSONReader {
         String(decoding: try readString(), as: UTF8.self)
     }
 
-    /// For members that other writers may use with another type.
+    /// Reads a string, and tolerates the other types that foreign writers use for the property.
     fileprivate mutating func textOrEmpty() throws(Fault) -> String {
         if try kind() == .string { return try text() }
         try skipValue()
         return ""
     }
 
-    /// A number, also between quotation marks.
+    /// Reads a number, which may be quoted.
     fileprivate mutating func count(upTo limit: Int) throws(Fault) -> Int {
         let start = offset
         let digits = try kind() == .string ? text() : String(decoding: readNumber(), as: UTF8.self)
         guard let number = Int(digits), (0...limit).contains(number) else {
-            throw fault("\(digits) isn't from 0 to \(limit)", at: start)
+            throw fault("\(digits) is not an integer from 0 to \(limit)", at: start)
         }
         return number
     }
@@ -182,7 +182,8 @@ extension JSONReader {
         return texts
     }
 
-    /// Members whose values are texts. gRPC's metadata may be anything; what is no text stays out.
+    /// Reads the string properties of an object. gRPC's metadata can have any type, so other values
+    /// are skipped.
     fileprivate mutating func textsByName() throws(Fault) -> [String: String] {
         var texts: [String: String] = [:]
         guard try kind() == .object else {
@@ -200,7 +201,7 @@ extension JSONReader {
         let start = offset
         let name = try text()
         guard let status = ServiceInstance.Status(rawValue: name) else {
-            throw fault("there is no status \(name)", at: start)
+            throw fault("unknown status \(name)", at: start)
         }
         return status
     }

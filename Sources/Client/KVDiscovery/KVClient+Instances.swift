@@ -1,16 +1,17 @@
 import KVClient
 
-/// A service's instances, told again whenever they change.
+/// The instances of a service, delivered again whenever they change.
 ///
-/// The first list comes once a server has answered, or from the last good copy if none does. The loop ends when
-/// its task is cancelled. Overrides are applied. A slow reader skips to the latest list.
+/// The first list comes from a server, or from the cache file if no endpoint is reachable.
+/// Overrides are applied. A slow consumer skips to the latest list. The sequence ends when its task
+/// is cancelled.
 public struct ServiceInstances: AsyncSequence, Sendable {
     fileprivate let client: KVClient
     fileprivate let service: String
     fileprivate let keys: InstanceKeys
     fileprivate let copy: LastGoodCopy?
 
-    /// One reader's place.
+    /// One consumer's position in the sequence.
     public struct Iterator: AsyncIteratorProtocol {
         private var lists: AsyncStream<Result<[ServiceInstance], KVClientError>>.Iterator
 
@@ -36,17 +37,17 @@ public struct ServiceInstances: AsyncSequence, Sendable {
         }
     }
 
-    /// Begins to listen.
+    /// Starts watching.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
 }
 
 extension KVClient {
-    /// The instances of a service that may be used, and again whenever they change:
-    /// `for try await instances in client.instances(of: "web")`.
+    /// Watches the instances of a service that are in service: `for try await instances in
+    /// client.instances(of: "web")`.
     ///
     /// - Parameters:
-    ///   - keys: where they stand in the store.
-    ///   - copyPath: a file that keeps the last list, for a start at which no server answers.
+    ///   - keys: the layout of the instance keys.
+    ///   - cachePath: a file that caches the last list, for startup while no endpoint is reachable.
     public func instances(
         of service: String, keys: InstanceKeys = InstanceKeys(), copyPath: String? = nil
     ) -> ServiceInstances {

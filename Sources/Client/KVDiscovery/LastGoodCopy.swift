@@ -1,18 +1,18 @@
 import FileAccess
 
-/// A file that keeps what was known last, for a start at which no server answers. Each line is an instance: its
-/// key as a JSON text, and its record.
+/// A file that caches the last known instances, for startup while no endpoint is reachable. Each
+/// line holds an instance's key as a JSON string, and its record.
 public struct LastGoodCopy: Sendable {
     private let file: LocalCacheFile
     private let keys: InstanceKeys
 
-    /// A copy at this path, which needn't exist yet.
+    /// Creates a cache at a path, which does not have to exist yet.
     public init(path: String, keys: InstanceKeys = InstanceKeys()) {
         file = LocalCacheFile(path: path, isPrivate: false)
         self.keys = keys
     }
 
-    /// Replaces the copy as a whole.
+    /// Replaces the file atomically.
     public func keep(_ instances: [ServiceInstance]) throws {
         let records = instances.map { instance -> LocalCacheFile.Record in
             let key = keys.key(
@@ -23,7 +23,7 @@ public struct LastGoodCopy: Sendable {
         try file.write(records)
     }
 
-    /// What was kept; nil if there is no copy. A line that makes no sense is left out.
+    /// The cached instances; nil if the file does not exist. Malformed lines are skipped.
     public func read() -> [ServiceInstance]? {
         file.read()?.compactMap { key, payload in
             keys.place(of: key).flatMap { try? InstanceReader.read($0, value: payload) }

@@ -2,7 +2,7 @@ import KVClient
 
 /// The overrides in the store, including those of instances that are not registered.
 package struct OverrideTable: Sendable {
-    /// A longer reason is cut, because each effective instance repeats it.
+    /// A longer reason is truncated, because each effective instance repeats it.
     private static let maxReasonBytes: Int = 1_024
 
     private let keys: InstanceKeys
@@ -23,7 +23,7 @@ package struct OverrideTable: Sendable {
         }
     }
 
-    /// Applies a notice about override keys. Malformed keys and values are skipped.
+    /// Applies an update of override keys. Malformed keys and values are skipped.
     package mutating func take(_ notice: RangeNotice) {
         switch notice {
         case .state(let pairs, _):

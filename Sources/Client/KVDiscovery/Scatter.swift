@@ -1,6 +1,6 @@
 import KVClient
 
-/// Numbers without a pattern, the same ones for the same seed.
+/// A seeded pseudorandom number generator (SplitMix64).
 struct Scatter: RandomNumberGenerator {
     private var state: UInt64
 
@@ -8,7 +8,6 @@ struct Scatter: RandomNumberGenerator {
         state = seed
     }
 
-    /// SplitMix64.
     mutating func next() -> UInt64 {
         state &+= 0x9e37_79b9_7f4a_7c15
         return TextHash.mix(state)

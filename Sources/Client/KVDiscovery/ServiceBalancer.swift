@@ -1,26 +1,26 @@
 import KVClient
 import Synchronization
 
-/// Calls a service at one of its instances, and at the next one when that fails.
+/// A client-side load balancer that retries a failed request on another instance.
 public final class ServiceBalancer: Sendable {
-    /// Why a call came to nothing.
+    /// The balancer has no instance to send a request to.
     public struct Unserved: Error, Sendable, CustomStringConvertible {
         /// The service's name.
         public let service: String
-        /// One line for humans.
+        /// A one-line message.
         public var description: String {
-            "no instance of \(service) is known; is it registered, and is somebody running the balancer?"
+            "no instance of \(service) is available; check that it is registered and that ServiceBalancer.run() is running"
         }
     }
 
-    /// Pauses between rounds in which all instances failed.
+    /// The retry policy for when all instances have failed.
     public struct Retries: Equatable, Sendable {
-        /// Rounds at most.
+        /// The maximum number of passes over the instances.
         public var rounds = 3
-        /// The first pause; each one after it is twice as long.
+        /// The delay after the first pass. It doubles after each further one.
         public var firstPause = Duration.milliseconds(100)
 
-        /// Three rounds within a second.
+        /// Creates a policy of three passes within a second.
         public init() {}
     }
 
@@ -29,7 +29,7 @@ public final class ServiceBalancer: Sendable {
     private let pool: Mutex<ServicePool>
     private let retries: Retries
 
-    /// A balancer that knows no instances until `run`.
+    /// Creates a balancer. It has no instances until `run` is called.
     public init(
         _ service: String, _ client: KVClient, strategy: PickStrategy = .roundRobin,
         keys: InstanceKeys = InstanceKeys(), copyPath: String? = nil, retries: Retries = Retries()
@@ -51,23 +51,23 @@ public final class ServiceBalancer: Sendable {
         pool.withLock { $0.zonePreference = preference }
     }
 
-    /// Follows the service's instances until the task is cancelled.
+    /// Watches the service's instances until the task is cancelled.
     public func run() async throws {
         for try await instances in instances { pool.withLock { $0.update(instances) } }
     }
 
-    /// Gives an instance to a closure; if that throws, the next one, until one succeeds or all rounds are over. Then
-    /// it throws what the last one threw.
+    /// Calls `body` with an instance, and with the next one whenever it throws. After the last
+    /// pass, rethrows the last error.
     ///
-    /// - Parameter key: what `consistentHash` goes by.
+    /// - Parameter key: the hash key for `consistentHash`.
     public func withInstance<Value: Sendable>(
         key: String = "", _ body: (ServiceInstance) async throws -> Value
     ) async throws -> Value {
         try await withInstance(key: key, retryIf: { _ in true }, body)
     }
 
-    /// The same, but retries only the errors that `isRetryable` accepts. Any other error is thrown
-    /// at once, and counts as a response for the instance's circuit breaker.
+    /// Like `withInstance(key:_:)`, but retries only the errors that `isRetryable` accepts. Any
+    /// other error is thrown at once, and the instance's circuit breaker records a success.
     public func withInstance<Value: Sendable>(
         key: String = "", retryIf isRetryable: (any Error) -> Bool,
         _ body: (ServiceInstance) async throws -> Value
@@ -95,7 +95,7 @@ public final class ServiceBalancer: Sendable {
                 }
             }
             guard round < retries.rounds else { throw lastError ?? Unserved(service: service) }
-            // Spread, so that many callers don't come back at the same moment.
+            // Add jitter, so that many callers do not retry at the same time.
             try await Task.sleep(for: pause * Double.random(in: 0.75...1.25))
             pause *= 2
         }

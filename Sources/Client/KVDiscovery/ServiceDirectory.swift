@@ -1,20 +1,20 @@
 import KVClient
 
-/// All instances that stand in a part of the store, kept up to date by what `KVClient.follow` tells.
+/// The service instances under a prefix, maintained from the updates of `KVClient.follow`.
 ///
 /// It returns effective instances: the overrides under the same prefix are applied.
 public struct ServiceDirectory: Sendable {
-    /// Where they stand.
+    /// The layout of the instance keys.
     public let keys: InstanceKeys
-    /// The instances of each service under their keys.
+    /// The instances, by service and then by key.
     private var services: [String: [String: ServiceInstance]] = [:]
-    /// Keys whose values make no sense, with the reason.
+    /// The keys with invalid values, each with its error.
     public private(set) var faults: [String: String] = [:]
     /// The overrides, including those of instances that are not registered.
     package private(set) var overrides: OverrideTable
     private var appliesOverrides: Bool = true
 
-    /// A directory of what is known already, such as a last good copy.
+    /// Creates a directory with initial instances, such as those from a cache file.
     public init(_ instances: [ServiceInstance] = [], keys: InstanceKeys = InstanceKeys()) {
         self.keys = keys
         overrides = OverrideTable(keys: keys)
@@ -33,10 +33,10 @@ public struct ServiceDirectory: Sendable {
         self.appliesOverrides = appliesOverrides
     }
 
-    /// The names of the services that have instances, healthy or not, in order.
+    /// The sorted names of the services that have instances, healthy or not.
     public var names: [String] { services.keys.sorted() }
 
-    /// A service's instances, whatever their state, by their ids.
+    /// A service's instances in any status, sorted by ID.
     public func instances(of service: String) -> [ServiceInstance] {
         (services[service] ?? [:]).values.sorted { $0.id < $1.id }
     }
@@ -55,7 +55,7 @@ public struct ServiceDirectory: Sendable {
         services.values.flatMap { $0.values.filter(isIncluded) }
     }
 
-    /// Takes a notice in, and names the services that look different now.
+    /// Applies an update, and returns the names of the services that changed.
     public mutating func take(_ notice: RangeNotice) -> Set<String> {
         switch notice {
         case .state(let pairs, _):
@@ -69,7 +69,7 @@ public struct ServiceDirectory: Sendable {
                     && Set((before[name] ?? [:]).values) != Set((services[name] ?? [:]).values)
             }
         case .changes(let events, _):
-            // Only the net effect counts: an agent that moves a drained record changes nothing.
+            // Compare only the net effect: an agent that moves a drained record changes nothing.
             var before: [Identity: [ServiceInstance]] = [:]
             for event in events {
                 let key: String = event.kv.keyText

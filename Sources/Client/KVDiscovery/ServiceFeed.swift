@@ -1,6 +1,6 @@
 import KVClient
 
-/// Combines the notices about one service's instances with those about its overrides.
+/// Combines the updates of one service's instances with those of its overrides.
 struct ServiceFeed: Sendable {
     private enum Overrides {
         case unknown
@@ -27,14 +27,14 @@ struct ServiceFeed: Sendable {
         table = OverrideTable(keys: keys)
     }
 
-    /// Applies a notice about the instances. Returns the list to report, if there is a new one.
+    /// Applies an update of the instances. Returns the list to report, if there is a new one.
     mutating func takeInstances(_ notice: RangeNotice) -> [ServiceInstance]? {
         if case .state = notice { records = ServiceDirectory(keys: keys, appliesOverrides: false) }
         _ = records?.take(notice)
         return update(after: notice)
     }
 
-    /// Applies a notice about the overrides. Returns the list to report, if there is a new one.
+    /// Applies an update of the overrides. Returns the list to report, if there is a new one.
     mutating func takeOverrides(_ notice: RangeNotice) -> [ServiceInstance]? {
         if case .state = notice { overrides = .known }
         table.take(notice)

@@ -1,28 +1,29 @@
-// KVDiscovery: which instances of a service there are, and which of them to take.
+// KVDiscovery: service discovery and client-side load balancing.
 //
-// An instance is a key such as `/services/web/web-1` under a lease. What is well enough to serve stands there;
-// what isn't is kept under `/services/.critical/` until it is well again, so that readers which know nothing of
-// health, such as gRPC's resolver for etcd, never get it.
+// An instance is a key such as `/services/web/web-1`, attached to a lease. An unhealthy instance
+// moves to `/services/.critical/` until it recovers, so readers that ignore health, such as gRPC's
+// resolver for etcd, never use it.
 //
-// Promises. What others have written is understood in every form that is in use (`InstanceReader`); a value that
-// makes no sense costs that one instance and is reported. While no server answers, what was known last counts.
+// Guarantees. Records in all common formats are accepted (`InstanceReader`). An invalid value
+// affects only its own instance, and is reported. During an outage the last known instances remain.
 //
-// Caveats. Weights and health are what the instances' owners say; `ServicePool` adds what it sees itself.
+// Limits. Weights and health are as registered by each instance's owner. `ServicePool` adds circuit
+// breakers for the failures that it observes.
 
 import KVClient
 
-/// One of the programs that make up a service.
+/// One registered instance of a service.
 public struct ServiceInstance: Hashable, Sendable {
-    /// How well it is, the best first.
+    /// The health of an instance, ordered from best to worst.
     public enum Status: String, Sendable, CaseIterable, Comparable {
         case passing
         case warning
-        /// Not to be used.
+        /// Unhealthy, and out of service.
         case critical
-        /// Taken out of service by hand.
+        /// Taken out of service by an operator.
         case maintenance
 
-        /// A better state comes before a worse one.
+        /// Orders a healthier status first.
         public static func < (left: Status, right: Status) -> Bool {
             left.severity < right.severity
         }
@@ -36,17 +37,17 @@ public struct ServiceInstance: Hashable, Sendable {
             }
         }
 
-        /// Whether it gets work.
+        /// Whether an instance with this status receives traffic.
         public var isInService: Bool { self < .critical }
     }
 
-    /// What a check found last.
+    /// The latest result of a health check.
     public struct Check: Hashable, Sendable {
-        /// What people call it.
+        /// The display name.
         public var name: String
-        /// Its last result.
+        /// The status that the check last reported.
         public var status: Status
-        /// Why; what the check wrote or was told.
+        /// The check's output, or the note of its last TTL update.
         public var reason: String
         /// Unique on the node; empty if the writer gave none.
         public var id = ""
@@ -55,7 +56,7 @@ public struct ServiceInstance: Hashable, Sendable {
         /// `http`, `tcp`, `grpc`, `script`, `ttl` or `maintenance`; empty if unknown.
         public var kind = ""
 
-        /// A result.
+        /// Creates a result.
         public init(name: String, status: Status, reason: String = "") {
             self.name = name
             self.status = status
@@ -65,27 +66,27 @@ public struct ServiceInstance: Hashable, Sendable {
 
     /// The service's name.
     public var service: String
-    /// What tells it from the service's other instances.
+    /// The ID, which is unique within the service.
     public var id: String
-    /// An address or a name; IPv6 without brackets.
+    /// A host name or an IP address. IPv6 addresses have no brackets.
     public var host: String
-    /// 0 if it has none.
+    /// The port; 0 if there is none.
     public var port: Int
-    /// Words to choose by.
+    /// Tags for filtering instances.
     public var tags: [String] = []
-    /// What its owner says of it.
+    /// Arbitrary key-value pairs from the registration.
     public var metadata: [String: String] = [:]
-    /// How well it is.
+    /// The health status.
     public var status = Status.passing
-    /// How much of the load it takes, next to the service's other instances; 0 for none.
+    /// The share of traffic relative to the service's other instances; 0 for none.
     public var weight = 1
-    /// The same while it is in the state `warning`.
+    /// The weight while the status is `warning`.
     public var warningWeight = 1
-    /// The machine that it runs on, if somebody said.
+    /// The name of the node that it runs on; empty if unknown.
     public var node = ""
     /// The failure domain that it runs in, such as a data center; empty if unknown.
     public var zone: String = ""
-    /// The results that its status comes from.
+    /// The health check results that determine the status.
     public var checks: [Check] = []
     /// The address of the node, which can differ from `host`; empty if unknown.
     public var nodeAddress = ""
@@ -114,7 +115,7 @@ public struct ServiceInstance: Hashable, Sendable {
         }
     }
 
-    /// An instance that is well.
+    /// Creates a passing instance.
     public init(service: String, id: String, host: String, port: Int) {
         self.service = service
         self.id = id
@@ -128,7 +129,7 @@ public struct ServiceInstance: Hashable, Sendable {
         return port == 0 ? host : "\(host):\(port)"
     }
 
-    /// The weight that counts now.
+    /// The weight for the current status.
     public var currentWeight: Int {
         switch status {
         case .passing: weight

@@ -1,37 +1,38 @@
 import KVClient
 import Glibc
 
-/// How an instance is chosen.
+/// The algorithm that selects an instance.
 public enum PickStrategy: String, CaseIterable, Sendable {
-    /// One after the other.
+    /// Selects each instance in turn.
     case roundRobin = "round-robin"
-    /// Any.
+    /// Selects an instance uniformly at random.
     case random
-    /// One after the other, each as often as its weight says.
+    /// Weighted round robin.
     case weighted
-    /// The one with the fewest connections for its weight.
+    /// Selects the instance with the fewest connections relative to its weight.
     case leastConnections = "least-connections"
-    /// The same one for the same key, as long as it is there; other keys stay where they are when instances
-    /// come and go.
+    /// Maps each key to a fixed instance. Adding or removing an instance moves only that instance's
+    /// keys.
     case consistentHash = "consistent-hash"
 }
 
-/// The instances of a service, of which one at a time is chosen. A value without I/O: whoever connects tells it
-/// how that went.
+/// Selects among the instances of a service. It performs no I/O: the caller reports the outcome of
+/// each connection.
 public struct ServicePool: Sendable {
     private struct Member {
         var instance: ServiceInstance
         var connections = 0
         var breaker: Breaker
-        /// Grows by the weight with each choice, and is paid back when the member is chosen.
+        /// The counter of smooth weighted round robin. It grows by the weight in each round, and
+        /// shrinks when the member is selected.
         var credit = 0
-        /// When it was chosen last, as a count of choices.
+        /// The sequence number of its last selection.
         var lastChoice = 0
 
         var weight: Int { instance.currentWeight }
     }
 
-    /// How an instance is chosen.
+    /// The algorithm that selects an instance.
     public var strategy: PickStrategy
     /// Other zones are used only while every instance in this one is out of service, has weight 0,
     /// has an open breaker or was just tried. Nil treats all zones alike.
@@ -41,7 +42,7 @@ public struct ServicePool: Sendable {
     private var choices = 0
     private var random: Scatter
 
-    /// An empty pool.
+    /// Creates an empty pool.
     public init(
         _ strategy: PickStrategy = .roundRobin, breaker limits: Breaker.Limits = Breaker.Limits(),
         seed: UInt64 = .random(in: 0 ... .max)
@@ -51,7 +52,7 @@ public struct ServicePool: Sendable {
         random = Scatter(seed: seed)
     }
 
-    /// Replaces the instances. Those that stay keep their connections and their breaker.
+    /// Replaces the instances. Unchanged instances keep their connection count and circuit breaker.
     public mutating func update(_ instances: [ServiceInstance]) {
         let before = Dictionary(
             members.map { ($0.instance.id, $0) }, uniquingKeysWith: { first, _ in first })
@@ -63,24 +64,25 @@ public struct ServicePool: Sendable {
         }
     }
 
-    /// The instances that may be chosen, open breakers included.
+    /// The instances in service, including those with an open circuit breaker.
     public var instances: [ServiceInstance] { members.map(\.instance) }
 
-    /// What is known of an instance here: its connections, and its breaker.
+    /// An instance's connection count and circuit breaker state.
     public func condition(of id: String) -> (connections: Int, breaker: Breaker.State)? {
         members.first { $0.instance.id == id }.map { ($0.connections, $0.breaker.state) }
     }
 
-    // MARK: - Choosing
+    // MARK: - Selection
 
-    /// Chooses an instance and counts a connection to it, until `release`. Nil if there is none left.
+    /// Selects an instance, and counts a connection to it until `release`. Returns nil if none is
+    /// left.
     ///
-    /// Where all breakers are open, one of those instances is chosen all the same: the fault may be elsewhere,
-    /// and a try costs less than a service that is given up.
+    /// If all circuit breakers are open, one of those instances is still selected: the failure may
+    /// be elsewhere, and an attempt costs less than failing the whole service.
     ///
     /// - Parameters:
-    ///   - key: what `consistentHash` goes by, such as a user's address.
-    ///   - tried: the ids of instances that failed just now.
+    ///   - key: the hash key for `consistentHash`, such as a client's address.
+    ///   - tried: the IDs of the instances that this request has already tried.
     public mutating func take(
         key: String = "", without tried: Set<String> = [], at now: ContinuousClock.Instant = .now
     ) -> ServiceInstance? {
@@ -121,7 +123,7 @@ public struct ServicePool: Sendable {
         }
     }
 
-    /// Spreads the choices of a heavy instance evenly between those of the others.
+    /// Smooth weighted round robin, which interleaves a heavy instance's turns with the others'.
     private mutating func chooseByCredit(_ candidates: [Int]) -> Int? {
         for index in candidates { members[index].credit += max(members[index].weight, 1) }
         guard let chosen = candidates.max(by: { members[$0].credit < members[$1].credit }) else {
@@ -131,27 +133,28 @@ public struct ServicePool: Sendable {
         return chosen
     }
 
-    /// Each instance makes a claim on each key that depends on nobody else, and the highest wins: so a key moves
-    /// only if its own instance goes, or a new one claims it. Weighted as by Schindelhauer and Schomaker.
+    /// The score for rendezvous hashing, in which the highest score wins. Scores are independent,
+    /// so a key moves only if its instance leaves or a new one scores higher. The weighting follows
+    /// Schindelhauer and Schomaker.
     private func claim(of index: Int, on key: String) -> Double {
         let hash = TextHash.of(members[index].instance.id, key)
         let fraction = (Double(hash >> 11) + 0.5) / Double(1 << 53)
         return -Double(max(members[index].weight, 1)) / log(fraction)
     }
 
-    // MARK: - How it went
+    // MARK: - Outcomes
 
-    /// The instance answered.
+    /// Records that the instance responded.
     public mutating func succeed(_ id: String) {
         change(id) { $0.breaker.succeed() }
     }
 
-    /// The instance couldn't be reached, or didn't do its work.
+    /// Records that the instance was unreachable or failed the request.
     public mutating func fail(_ id: String, at now: ContinuousClock.Instant = .now) {
         change(id) { $0.breaker.fail(at: now) }
     }
 
-    /// The connection that `take` counted is over.
+    /// Records that the connection counted by `take` has closed.
     public mutating func release(_ id: String) {
         change(id) { $0.connections = max($0.connections - 1, 0) }
     }

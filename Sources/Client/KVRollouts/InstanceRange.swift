@@ -1,21 +1,20 @@
 import EtcdWire
 import KVClient
 
-/// A range as one instance sees it, with all that happens to it: as `FollowedRange`, and with the new values of the
-/// rollouts that the instance takes part in.
+/// Like `FollowedRange`, but with the staged values of the rollouts that target a subscriber.
 public struct InstanceRange: AsyncSequence, Sendable {
     fileprivate let client: KVClient
     fileprivate let range: KeyRange
     fileprivate let instance: InstanceIdentity
-    /// Hears which rollout is seen.
+    /// Records which rollouts supplied the delivered values.
     fileprivate let reports: InstanceReports?
-    /// Hears why only the stable values are seen, if it may not read any others.
+    /// Called if the client has no permission to read rollouts, and so sees only stable values.
     fileprivate let rolloutsDenied: @Sendable (KVClientError) -> Void
 
-    /// Begins to follow.
+    /// Starts following the range.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
 
-    /// One reader's place.
+    /// One consumer's position in the sequence.
     public struct Iterator: AsyncIteratorProtocol {
         private let followed: InstanceRange
         private let sources: Sources
@@ -24,7 +23,7 @@ public struct InstanceRange: AsyncSequence, Sendable {
         private var hasStable = false
         private var hasRollouts = false
         private var isTold = false
-        /// Whether the stable values have to be read again before anything is told.
+        /// Whether the stable values must be read again before the next update.
         private var needsReading = false
         private var interrupted: Set<Sources.Origin> = []
 
@@ -36,7 +35,7 @@ public struct InstanceRange: AsyncSequence, Sendable {
             view = InstanceView(followed.instance, followed.range)
         }
 
-        /// The next notice; nil if the task is cancelled.
+        /// The next update; nil if the task is cancelled.
         public mutating func next() async throws(KVClientError) -> RangeNotice? {
             while !Task.isCancelled {
                 if needsReading {
@@ -51,7 +50,8 @@ public struct InstanceRange: AsyncSequence, Sendable {
             return nil
         }
 
-        /// Takes a notice of a source over; returns what has to be told at once.
+        /// Applies an update from one of the two watches. Returns an interruption or resumption to
+        /// deliver at once.
         private mutating func take(_ notice: Sources.Notice) throws(KVClientError) -> RangeNotice? {
             switch (notice.origin, notice.content) {
             case (_, .failure(let error)): throw error
@@ -66,7 +66,7 @@ public struct InstanceRange: AsyncSequence, Sendable {
             case (.stable, .success(.changes(let events, let revision))):
                 view.applyStable(events, revision: revision)
             case (.rollouts, .success(.state(let pairs, _))):
-                // One that is known may have ended meanwhile.
+                // A known rollout may have ended in the meantime.
                 needsReading = needsReading || view.hasRollouts
                 view.replaceRollouts(with: pairs)
                 hasRollouts = true
@@ -81,7 +81,7 @@ public struct InstanceRange: AsyncSequence, Sendable {
             interrupted.remove(origin) != nil && interrupted.isEmpty && isTold ? .resumed : nil
         }
 
-        /// What has changed for the instance, if anything has.
+        /// Returns the changes to the subscriber's view, if there are any.
         private mutating func look() async -> RangeNotice? {
             guard isTold else {
                 isTold = true
@@ -96,7 +96,7 @@ public struct InstanceRange: AsyncSequence, Sendable {
             return events.isEmpty ? nil : .changes(events, revision: view.newestRevision)
         }
 
-        /// Reads the stable values as they are now, which is behind the end of any rollout that was heard of.
+        /// Reads the current stable values, which include the result of every rollout seen to end.
         private mutating func readStable() async throws(KVClientError) -> RangeNotice? {
             do throws(KVClientError) {
                 let state = try await followed.client.state(of: followed.range)
@@ -113,7 +113,7 @@ public struct InstanceRange: AsyncSequence, Sendable {
     }
 }
 
-/// Follows the stable values and the rollouts side by side, until the last reader is gone.
+/// Runs the watches of the stable values and of the rollouts, until the last iterator is released.
 private final class Sources: Sendable {
     enum Origin {
         case stable
@@ -149,7 +149,7 @@ private final class Sources: Sendable {
                         followed.rolloutsDenied(error)
                         let none = RangeNotice.state([], revision: 0)
                         notices.yield(Notice(origin: origin, content: .success(none)))
-                        // The right may be granted.
+                        // Retry, because the permission may be granted later.
                         try? await Task.sleep(for: .seconds(60))
                     }
                 }
@@ -169,12 +169,12 @@ private final class Sources: Sendable {
 }
 
 extension KVClient {
-    /// Tells the keys of a range as an instance sees them while rollouts go on, and then everything that happens
-    /// to them.
+    /// Returns a range as a subscriber sees it during rollouts, followed by its changes.
     ///
     /// - Parameters:
-    ///   - reports: where the instance says what it runs; nil if it doesn't.
-    ///   - rolloutsDenied: hears why only stable values are seen, if the client may not read rollouts.
+    ///   - reports: the subscriber's status reporter; nil to report nothing.
+    ///   - rolloutsDenied: called if the client may not read rollouts, and so sees only stable
+    ///     values.
     public func follow(
         _ range: KeyRange, as instance: InstanceIdentity, reports: InstanceReports? = nil,
         rolloutsDenied: @escaping @Sendable (KVClientError) -> Void = { _ in }
@@ -184,7 +184,7 @@ extension KVClient {
             rolloutsDenied: rolloutsDenied)
     }
 
-    /// Reads these keys as an instance sees them now; without one, the stable values.
+    /// Reads keys as a subscriber sees them. Without a subscriber, returns the stable values.
     public func values(
         of keys: [[UInt8]], as instance: InstanceIdentity?
     ) async throws(KVClientError) -> [Etcd.KeyValue] {
@@ -196,7 +196,7 @@ extension KVClient {
         do throws(KVClientError) {
             answer = try await readTogether([.prefix(ReservedKeys.rollouts)] + own)
         } catch {
-            // Who may not read rollouts sees the stable values.
+            // A client without permission to read rollouts sees the stable values.
             guard error.kind == .refused(.permissionDenied) else { throw error }
             return try await values(of: keys, as: nil)
         }

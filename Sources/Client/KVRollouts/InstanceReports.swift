@@ -2,20 +2,21 @@ import EtcdWire
 import JSONCoding
 import KVClient
 
-/// What an instance says of itself: which revision of its configuration it runs, or that it refused it and why.
+/// A subscriber's status: the revision that it has applied, or why it failed to apply the latest
+/// one.
 public struct InstanceReport: Equatable, Sendable {
-    /// Who reports.
+    /// The subscriber that reports.
     public var instance: InstanceIdentity
-    /// What it reads.
+    /// The prefix or key that it reads.
     public var range: String
-    /// The revision of the configuration that it runs; 0 for none yet.
+    /// The applied revision; 0 if there is none yet.
     public var revision: Int64 = 0
-    /// Whether it got new values of a rollout.
+    /// Whether it has received staged values.
     public var isInRollout = false
-    /// Why it refused the newest configuration; empty if it didn't.
+    /// Why it failed to apply the latest configuration; empty after a success.
     public var refusal = ""
 
-    /// The key under which a report stands.
+    /// The key that stores the status.
     var key: [UInt8] {
         ReservedKeys.instances + Array("\(instance.name)/\(range)".utf8)
     }
@@ -35,7 +36,7 @@ public struct InstanceReport: Equatable, Sendable {
         (self.instance, self.range) = (instance, range)
     }
 
-    /// Reads a report; nil if the pair is none.
+    /// Parses a status; nil if the pair is not one.
     public init?(_ pair: Etcd.KeyValue) {
         guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
         let name = String(
@@ -70,32 +71,32 @@ public struct InstanceReport: Equatable, Sendable {
     }
 }
 
-/// Reports for an instance, for as long as it lives: its report is gone a little after it.
+/// Publishes a subscriber's status under a lease, so that it expires soon after the process stops.
 public actor InstanceReports {
-    /// How long a report outlives its instance, in seconds.
+    /// The TTL of the lease.
     private static let lifeSeconds: Int64 = 15
 
     private let client: KVClient
     private var report: InstanceReport
     private var session: LeaseSession?
     private var keeper: Task<Void, Never>?
-    /// Values that the instance got, and the rollouts among them.
+    /// A revision that was delivered to the subscriber, and the rollouts that contributed to it.
     private struct Given {
         var revision: Int64
         var rollouts: Set<GivenRollout>
     }
-    /// The oldest is what it works with.
+    /// The deliveries, oldest first. The first is the one in use.
     private var given: [Given] = []
-    /// The rollouts with which it has run: whatever it refuses later isn't their fault.
+    /// The rollouts that the subscriber has applied. A later failure is not attributed to them.
     private var accepted: Set<GivenRollout> = []
-    /// More are only there if it never says what it runs.
+    /// Bounds the deliveries of a subscriber that never reports an applied revision.
     private static let maximumGiven = 1_000
-    /// A refusal that isn't heard would let a bad rollout go on, so it is said this often.
+    /// A lost failure report would let a bad rollout continue, so it is attempted this many times.
     private static let refusalTries = 10
 
-    /// Reports of an instance about what it reads.
+    /// Creates a reporter.
     ///
-    /// - Parameter range: what people know the configuration by: the prefix of its keys.
+    /// - Parameter range: the key prefix, which identifies the configuration to operators.
     public init(_ client: KVClient, of instance: InstanceIdentity, range: String) {
         self.client = client
         report = InstanceReport(instance: instance, range: range)
@@ -103,9 +104,10 @@ public actor InstanceReports {
 
     deinit { keeper?.cancel() }
 
-    /// The instance has these values before it.
+    /// Records a delivery to the subscriber.
     ///
-    /// - Parameter isNews: whether they are other ones than before. If not, it runs them already.
+    /// - Parameter isNews: whether any value changed. If not, the subscriber has already applied
+    ///   these values.
     func sees(_ revision: Int64, rollouts: Set<GivenRollout>, isNews: Bool) async {
         let isElsewhere = given.last.map { $0.rollouts != rollouts } ?? false
         if isNews || given.isEmpty {
@@ -114,21 +116,21 @@ public actor InstanceReports {
         } else {
             given[given.count - 1].rollouts = rollouts
         }
-        // It may still be working on what it got last.
+        // The subscriber may still be applying the previous delivery.
         guard !isNews, isElsewhere, given.count == 1, report.revision >= given[0].revision,
             report.refusal.isEmpty
         else { return }
-        // It is told again with the next change, too.
+        // Ignore a failure, because the next change reports the status again.
         try? await runs(revision)
     }
 
-    /// The rollouts whose values came with a revision; what was given before is over.
+    /// Returns the rollouts that were delivered with a revision, and discards earlier deliveries.
     private func takeRollouts(at revision: Int64) -> Set<GivenRollout> {
         given.removeFirst(given.lastIndex { $0.revision <= revision } ?? 0)
         return given.first?.rollouts ?? []
     }
 
-    /// The instance runs this revision.
+    /// Reports that the subscriber has applied a revision.
     public func runs(_ revision: Int64) async throws(KVClientError) {
         report.revision = revision
         report.refusal = ""
@@ -137,10 +139,11 @@ public actor InstanceReports {
         try await tell()
     }
 
-    /// The instance can't work with what it got, and goes on with what it had. The rollouts that came with it stop,
-    /// unless they were told to go on. Those with which it has run already aren't to blame for what came later.
+    /// Reports that the subscriber cannot apply a revision and keeps its previous configuration.
+    /// The rollouts that were new in that revision stop, unless they continue on failure. Rollouts
+    /// that it had already applied are not blamed for later changes.
     ///
-    /// - Parameter revision: what it tried to work with; what it got last if it isn't said.
+    /// - Parameter revision: the revision that failed; by default, the latest delivered.
     public func refuses(
         _ reason: String, at revision: Int64 = .max
     ) async throws(KVClientError) {
@@ -149,7 +152,7 @@ public actor InstanceReports {
         report.isInRollout = !rollouts.isEmpty
         let isLater = given.first.map { $0.revision > report.revision } ?? false
         let suspects = rollouts.subtracting(accepted)
-        // With what it has run already it may find out late that it can't work.
+        // A subscriber can also discover late that an applied configuration does not work.
         for rollout in suspects.isEmpty && !isLater ? rollouts : suspects {
             try await refuse(rollout)
         }
@@ -174,7 +177,7 @@ public actor InstanceReports {
         }
     }
 
-    /// The instance ends: its report goes at once.
+    /// Removes the status immediately. Call this when the subscriber shuts down.
     public func end() async {
         keeper?.cancel()
         try? await session?.end()
@@ -192,7 +195,7 @@ public actor InstanceReports {
                 }
             case .idle, .lost, .reestablishing, .ended: break
             }
-            // Where the lease is lost the session registers anew, with the newest report.
+            // If the lease was lost, the session registers again with the latest status.
             return
         }
         let session = LeaseSession(client, ttlSeconds: Self.lifeSeconds) {

@@ -2,12 +2,12 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 
-/// What an instance sees of a range: the stable values, and over them those of the rollouts that it takes part in.
-/// The part without I/O.
+/// A subscriber's view of a range: the stable values, overlaid with the staged values of the
+/// rollouts that target it. Performs no I/O.
 struct InstanceView {
     private struct Running {
         var rollout: Rollout
-        /// The revision of its key: who refuses it names this.
+        /// The mod revision of the rollout's key, which failure reports refer to.
         var revision: Int64
     }
 
@@ -17,21 +17,21 @@ struct InstanceView {
     private var rollouts: [[UInt8]: Running] = [:]
     private var values: [Data: Etcd.KeyValue] = [:]
     private var refusals: [Data: Refusal] = [:]
-    /// Keys that may look different since the last look.
+    /// The keys that may have changed since the last call of `look`.
     private var touched: Set<Data> = []
-    /// What was seen at the last look.
+    /// The view at the last call of `look`.
     private var seen: [Data: Etcd.KeyValue] = [:]
     private var newestValue: Int64 = 0
-    /// The stable values are no older than this.
+    /// The stable values are at least as new as this revision.
     private(set) var revision: Int64 = 0
 
     init(_ instance: InstanceIdentity, _ range: KeyRange) {
         (self.instance, self.range) = (instance, range)
     }
 
-    // MARK: - What changes
+    // MARK: - Updates
 
-    /// Takes the stable values over as they were at a revision.
+    /// Replaces the stable values with those read at a revision.
     mutating func replaceStable(with pairs: [Etcd.KeyValue], revision: Int64) {
         touched.formUnion(stable.keys)
         stable = Dictionary(
@@ -41,7 +41,7 @@ struct InstanceView {
         self.revision = revision
     }
 
-    /// Takes changes of stable values over; those from before they were last read say nothing new.
+    /// Applies changes of stable values, and skips those that the last read already included.
     mutating func applyStable(_ events: [Etcd.Event], revision: Int64) {
         for event in events
         where event.kv.modRevision > self.revision && !Self.isReport(event.kv.key) {
@@ -51,8 +51,8 @@ struct InstanceView {
         self.revision = max(self.revision, revision)
     }
 
-    /// What instances say of themselves is nobody's configuration. Whoever reads all keys would answer its own
-    /// report with the next one.
+    /// Status reports are not configuration. Otherwise a subscriber of all keys would respond to
+    /// its own report with another one, endlessly.
     private static func isReport(_ key: Data) -> Bool { key.starts(with: ReservedKeys.instances) }
 
     mutating func replaceRollouts(with pairs: [Etcd.KeyValue]) {
@@ -61,8 +61,8 @@ struct InstanceView {
         for pair in pairs { take(pair) }
     }
 
-    /// Takes changes of rollouts over; true if one has ended: what became of its values shows only in stable
-    /// ones that were read behind it.
+    /// Applies changes of rollout keys. Returns true if a rollout ended: only a later read of the
+    /// stable values shows whether it was promoted.
     mutating func applyRollouts(_ events: [Etcd.Event]) -> Bool {
         var hasEnded = false
         for event in events {
@@ -106,7 +106,7 @@ struct InstanceView {
 
     private mutating func touchValues() { touched.formUnion(values.keys) }
 
-    // MARK: - What is seen
+    // MARK: - The effective view
 
     private func isRunning(_ running: Running) -> Bool {
         !running.rollout.isDraft
@@ -126,7 +126,7 @@ struct InstanceView {
     /// Whether there is any rollout.
     var hasRollouts: Bool { !rollouts.isEmpty }
 
-    /// The rollouts whose values are seen.
+    /// The rollouts that contribute values to the view.
     var seenRollouts: Set<GivenRollout> {
         Set(
             rollouts.values.filter { running in
@@ -137,11 +137,11 @@ struct InstanceView {
             }.map { GivenRollout(prefix: $0.rollout.prefix, revision: $0.revision) })
     }
 
-    /// The newest change that is seen, or that the stable values are known to be no older than.
+    /// The revision of the newest visible value, or of the stable values if that is higher.
     var newestRevision: Int64 { max(revision, newestValue) }
 
-    /// What looks different since the last look, by key. A value that only comes from elsewhere doesn't: so
-    /// nobody notices the end of a rollout who has its values already.
+    /// Returns the changes since the last call, sorted by key. A value that only moved from staged
+    /// to stable is unchanged, so targeted subscribers do not notice a promotion.
     mutating func look() -> [Etcd.Event] {
         var events: [Etcd.Event] = []
         for key in touched.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
@@ -162,7 +162,7 @@ struct InstanceView {
         return events
     }
 
-    /// All that is seen, by key.
+    /// All visible pairs, sorted by key.
     mutating func all() -> [Etcd.KeyValue] {
         _ = look()
         return seen.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }

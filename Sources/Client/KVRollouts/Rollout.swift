@@ -1,49 +1,49 @@
 import EtcdWire
 import JSONCoding
 
-/// New values for the keys that begin with a prefix, and who gets them.
+/// A canary rollout of staged values for the keys under a prefix.
 public struct Rollout: Equatable, Sendable {
-    /// What the keys begin with.
+    /// The common prefix of the keys.
     public var prefix: [UInt8]
-    /// Who gets the new values.
+    /// The subscribers that receive the staged values.
     public var target: RolloutTarget
-    /// Mixes instances; the same for as long as the rollout lasts.
+    /// The hash salt for percentage targets. It is constant during a rollout.
     public var salt: String
-    /// Whether it stops for all when one instance refuses what it got.
+    /// Whether one subscriber's failure stops the rollout for all.
     public var stopsOnRefusal = true
-    /// Whether its values are still being written: nobody gets them.
+    /// Whether the staged values are still being written. No subscriber receives a draft.
     public var isDraft = false
     /// Why it was started. The promotion records this, unless it has a reason of its own.
     public var reason: String = ""
 
-    /// A rollout of these parts.
+    /// Creates a rollout.
     public init(prefix: [UInt8], target: RolloutTarget, salt: String) {
         (self.prefix, self.target, self.salt) = (prefix, target, salt)
     }
 
-    /// What stands for one whose value isn't that of a rollout.
+    /// A placeholder for a rollout whose record cannot be parsed. It targets no subscriber.
     public static func unreadable(_ prefix: [UInt8]) -> Rollout {
         var rollout = Rollout(prefix: prefix, target: .share(0), salt: "")
         rollout.isDraft = true
         return rollout
     }
 
-    // MARK: - Where it stands
+    // MARK: - Keys
 
     private static let records = ReservedKeys.rolloutRecords
     private static let values = ReservedKeys.newValues
     private static let refusals = ReservedKeys.refusals
 
-    /// What a key of a rollout is.
+    /// The meaning of a key under the reserved rollout prefix.
     public enum Place: Equatable, Sendable {
-        /// The rollout's own, by its prefix.
+        /// The record of the rollout for this prefix.
         case record([UInt8])
-        /// The new value of this key.
+        /// The staged value of this key.
         case value([UInt8])
-        /// That an instance refuses the rollout for a prefix.
+        /// A subscriber's failure report for the rollout of a prefix.
         case refusal(prefix: [UInt8], instance: String)
 
-        /// Nil for a key that belongs to no rollout.
+        /// Parses a key; nil if it belongs to no rollout.
         public init?(_ key: some Collection<UInt8>) {
             if key.starts(with: records) {
                 self = .record(Array(key.dropFirst(records.count)))
@@ -51,7 +51,7 @@ public struct Rollout: Equatable, Sendable {
                 self = .value(Array(key.dropFirst(values.count)))
             } else if key.starts(with: refusals) {
                 let rest = Array(key.dropFirst(refusals.count))
-                // No instance has a slash in its name.
+                // A subscriber's name cannot contain a slash.
                 guard let slash = rest.lastIndex(of: UInt8(ascii: "/")) else { return nil }
                 self = .refusal(
                     prefix: Array(rest[..<slash]),
@@ -62,20 +62,21 @@ public struct Rollout: Equatable, Sendable {
         }
     }
 
-    /// The key of a rollout for this prefix; with an empty one, what all such keys begin with.
+    /// The key of a rollout's record. For an empty prefix, the common prefix of all records.
     public static func recordKey(_ prefix: [UInt8]) -> [UInt8] { records + prefix }
 
-    /// Where the new value of a key stands.
+    /// The key that stores a key's staged value.
     public static func valueKey(_ key: [UInt8]) -> [UInt8] { values + key }
 
-    /// Where an instance says that it refuses the rollout for a prefix; without one, what all such keys begin with.
+    /// The key of a subscriber's failure report. Without a subscriber, the common prefix of the
+    /// rollout's reports.
     public static func refusalKey(_ prefix: [UInt8], instance: String = "") -> [UInt8] {
         refusals + prefix + Array("/\(instance)".utf8)
     }
 
-    // MARK: - Its value
+    // MARK: - Encoding
 
-    /// The value of its key.
+    /// The JSON value of the record.
     public var stored: [UInt8] {
         var members: [(String, JSON)] = [
             ("to", .string(target.description)), ("salt", .string(salt)),
@@ -86,7 +87,7 @@ public struct Rollout: Equatable, Sendable {
         return Array(JSON.object(members).text.utf8)
     }
 
-    /// Reads a rollout; nil if the value is none.
+    /// Parses a record; nil if the value is invalid.
     public init?(prefix: [UInt8], stored value: [UInt8]) {
         var (target, salt, goesOn, isDraft) = ("", "", false, false)
         var reason = ""
@@ -112,18 +113,19 @@ public struct Rollout: Equatable, Sendable {
     }
 }
 
-/// A rollout as it was when an instance got its values.
+/// The version of a rollout whose values were delivered to a subscriber.
 struct GivenRollout: Hashable, Sendable {
     var prefix: [UInt8]
-    /// That of its key.
+    /// The mod revision of the rollout's record.
     var revision: Int64
 }
 
-/// That an instance can't work with what it got.
+/// A subscriber's report that it cannot apply a rollout.
 public struct Refusal: Equatable, Sendable {
-    /// The revision of the rollout that it refuses: one that was changed since may be tried again.
+    /// The mod revision of the rollout's record. The report does not affect a rollout that was
+    /// changed since.
     public var rollout: Int64
-    /// Why.
+    /// The subscriber's explanation.
     public var reason: String
 
     var stored: [UInt8] {
@@ -131,7 +133,7 @@ public struct Refusal: Equatable, Sendable {
             JSON.object([("rollout", .integer(rollout)), ("reason", .string(reason))]).text.utf8)
     }
 
-    /// Reads a refusal; nil if the value is none.
+    /// Parses a report; nil if the value is invalid.
     public init?(stored value: [UInt8]) {
         var (rollout, reason) = (Int64(0), "")
         var reader = JSONReader(value, maxDepth: 8)

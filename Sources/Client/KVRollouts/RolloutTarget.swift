@@ -1,33 +1,37 @@
 import KVClient
 
-/// Which instances get new values.
+/// The subscribers that receive a rollout's staged values.
 public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
-    /// A share of all, in percent.
+    /// A percentage of all subscribers.
     case share(Double)
-    /// Those that have all these labels.
+    /// The subscribers that have all of these labels.
     case labels([String: String])
 
-    /// Reads `10%` or `region=eu,tier=canary`.
+    /// Parses `10%` or `region=eu,tier=canary`.
     public init(_ text: String) throws(InstanceIdentity.Fault) {
         let text = text[...].trimmingSpaces
         if text.last == "%" {
             guard let share = Double(text.dropLast().trimmingSpaces), share > 0, share <= 100 else {
-                throw .init(description: "\"\(text)\" is no share; one looks like 10%")
+                throw .init(
+                    description:
+                        "\"\(text)\" is not a percentage above 0 and up to 100, such as 10%")
             }
             self = .share(share)
             return
         }
         guard Double(text) == nil else {
-            throw .init(description: "\"\(text)\" is no share; write \(text)%")
+            throw .init(description: "\"\(text)\" has no percent sign; write \(text)%")
         }
         let labels = try InstanceIdentity.labels(text.split(separator: ",").map(String.init))
         guard !labels.isEmpty else {
-            throw .init(description: "say who gets it: 10%, or region=eu")
+            throw .init(
+                description:
+                    "the target is empty; use a percentage or labels, such as 10% or region=eu")
         }
         self = .labels(labels)
     }
 
-    /// The text that is read back as this.
+    /// The text form, which `init(_:)` parses.
     public var description: String {
         switch self {
         case .share(let share): share == share.rounded() ? "\(Int(share))%" : "\(share)%"
@@ -36,7 +40,7 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether nobody who gets them by another target goes without.
+    /// Whether this target includes every subscriber of another one.
     public func covers(_ other: RolloutTarget) -> Bool {
         switch (self, other) {
         case (.share(let share), .share(let former)): share >= former
@@ -47,9 +51,10 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether an instance gets them.
+    /// Whether the target includes a subscriber.
     ///
-    /// - Parameter salt: mixes the instances anew for each rollout, so that not the same ones try everything.
+    /// - Parameter salt: differs for each rollout, so that the canaries are not always the same
+    ///   subscribers.
     public func includes(_ instance: InstanceIdentity, salt: String) -> Bool {
         switch self {
         case .share(let share):

@@ -1,16 +1,15 @@
 import KVClient
 
-/// A range as it is, or as an instance sees it.
+/// A followed range, with or without a subscriber's staged values.
 package enum SeenRange: AsyncSequence, Sendable {
     case plain(FollowedRange)
     case instance(InstanceRange)
 
-    /// One reader's place.
     package enum Iterator: AsyncIteratorProtocol {
         case plain(FollowedRange.Iterator)
         case instance(InstanceRange.Iterator)
 
-        /// The next notice; nil if the task is cancelled.
+        /// The next update; nil if the task is cancelled.
         package mutating func next() async throws(KVClientError) -> RangeNotice? {
             switch self {
             case .plain(var notices):
@@ -23,7 +22,6 @@ package enum SeenRange: AsyncSequence, Sendable {
         }
     }
 
-    /// Begins to follow.
     package func makeAsyncIterator() -> Iterator {
         switch self {
         case .plain(let range): .plain(range.makeAsyncIterator())

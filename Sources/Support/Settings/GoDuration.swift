@@ -62,6 +62,12 @@ public enum GoDuration {
         }
     }
 
+    /// Formats a duration for a message, rounded to milliseconds: `5s`, `250ms`.
+    package static func text(rounding duration: Duration) -> String {
+        let milliseconds: Double = (duration / .milliseconds(1)).rounded()
+        return text(nanoseconds: Int64(exactly: milliseconds * 1e6) ?? .max)
+    }
+
     private static func decimal(_ value: UInt64, per unit: UInt64) -> String {
         var digits = String(unit + value % unit).dropFirst()
         while digits.last == "0" { digits.removeLast() }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVClient
 
-/// A server that answers every call with a revision of its own, and counts connections.
+/// A server that responds to every request with its own fixed revision, and counts connections.
 final class TestServer: Sendable {
     private final class Service: GRPCService {
         let revision: Int64
@@ -91,7 +91,7 @@ final class TestServer: Sendable {
 
     var port: Int { listener.localAddress?.port ?? 0 }
 
-    /// Closes every connection, as a server does that ends.
+    /// Closes every connection, like a server that shuts down.
     func dropConnections() async throws {
         try await loop.submit { [service] in
             for connection in service.value.open.values { connection.close() }
@@ -109,7 +109,7 @@ final class TestServer: Sendable {
     }
 }
 
-@Suite("The connections of a client")
+@Suite("Connection pool")
 struct ConnectionPoolTests {
     private func client(_ servers: TestServer...) throws -> KVClient {
         let endpoints = servers.map(\.endpoint).joined(separator: ",")
@@ -120,7 +120,7 @@ struct ConnectionPoolTests {
         try await client.range(.keys(.key([1]))).header.revision
     }
 
-    @Test("many calls at once share one connection, and the other endpoints get none")
+    @Test("concurrent requests share one connection, and other endpoints are not dialed")
     func shared() async throws {
         let first = try await TestServer(revision: 1)
         let second = try await TestServer(revision: 2)
@@ -136,7 +136,7 @@ struct ConnectionPoolTests {
         try await second.stop()
     }
 
-    @Test("when an endpoint is gone the next one serves, and is preferred from then on")
+    @Test("after a failover the client keeps using the new endpoint")
     func failover() async throws {
         let first = try await TestServer(revision: 1)
         let port = first.port
@@ -145,7 +145,7 @@ struct ConnectionPoolTests {
         #expect(try await revision(client) == 1)
         try await first.stop()
         #expect(try await revision(client) == 2)
-        // The first is back, but nobody asks it as long as the second answers.
+        // The first endpoint is back, but stays unused while the second responds.
         let back = try await TestServer(revision: 3, port: port)
         for _ in 0..<5 { #expect(try await revision(client) == 2) }
         #expect(back.connectionCount == 0)
@@ -156,7 +156,7 @@ struct ConnectionPoolTests {
         try await back.stop()
     }
 
-    @Test("a connection that broke is replaced, at the same endpoint if that still serves")
+    @Test("a broken connection is reopened at the same endpoint")
     func reconnect() async throws {
         let server = try await TestServer(revision: 1)
         let client = try client(server)
@@ -180,7 +180,7 @@ struct ConnectionPoolTests {
         try await server.stop()
     }
 
-    @Test("a client that is shut down makes no more connections")
+    @Test("a client opens no connections after shutdown")
     func shutdown() async throws {
         let server = try await TestServer(revision: 1)
         let client = try client(server)

@@ -4,7 +4,7 @@ import Testing
 @testable import HTTP2
 @testable import KVClient
 
-@Suite("What is repeated after a failure")
+@Suite("Retries and failover")
 struct FailoverTests {
     private func failed(
         _ reach: GRPCCallError.Reach, _ code: GRPCStatusCode, _ effect: CallEffect,
@@ -22,13 +22,13 @@ struct FailoverTests {
         }
     }
 
-    @Test("what never left is repeated, writes too")
+    @Test("a request that was never sent is retried, even a write")
     func neverSent() {
         #expect(isRepeated(failed(.neverSent, .unavailable, .writes)))
         #expect(isRepeated(failed(.neverSent, .unavailable, .reads)))
     }
 
-    @Test("a write that may have arrived is not repeated and says that its outcome is open")
+    @Test("a write that may have arrived is not retried, and reports an unknown outcome")
     func openWrite() {
         for code in [GRPCStatusCode.unavailable, .deadlineExceeded, .canceled, .internal] {
             let result = failed(.outcomeUnknown, code, .writes)
@@ -38,19 +38,19 @@ struct FailoverTests {
         }
     }
 
-    @Test("a read that may have arrived is repeated")
+    @Test("a read that may have arrived is retried")
     func openRead() {
         #expect(isRepeated(failed(.outcomeUnknown, .unavailable, .reads)))
     }
 
-    @Test("a timeout that the server answers leaves a write's outcome open and repeats a read")
+    @Test("a server-side timeout gives a write an unknown outcome, and a read is retried")
     func answeredTimeout() {
         let text = EtcdError.timeoutDueToLeaderFailure.message
         #expect(failed(.answered, .unavailable, .writes, text).cause.kind == .outcomeUnknown)
         #expect(isRepeated(failed(.answered, .unavailable, .reads, text)))
     }
 
-    @Test("a write that met no leader has certainly not happened, and is left to the caller")
+    @Test("a write rejected for lack of a leader fails definitely and is not retried")
     func noLeader() {
         let result = failed(.answered, .unavailable, .writes, EtcdError.noLeader.message)
         #expect(!isRepeated(result))
@@ -58,7 +58,7 @@ struct FailoverTests {
     }
 
     @Test(
-        "a request that the server has judged is never repeated",
+        "a request that the server rejected as invalid is never retried",
         arguments: [
             GRPCStatusCode.invalidArgument, .notFound, .outOfRange, .resourceExhausted,
             .failedPrecondition, .permissionDenied, .unimplemented,
@@ -71,7 +71,7 @@ struct FailoverTests {
         }
     }
 
-    @Test("an error names endpoint, cause, the server's detail and the remedy")
+    @Test("an error names the endpoint, the cause, the server's detail and the remedy")
     func text() {
         let error = GRPCCallError(
             reach: .answered, status: GRPCStatus(EtcdError.compacted),
@@ -82,7 +82,7 @@ struct FailoverTests {
                 + "read without --rev, or at a newer revision")
     }
 
-    @Test("pauses between tries grow to a bound")
+    @Test("the backoff grows up to a limit")
     func backoff() {
         var backoff = Backoff()
         let pauses = (0..<20).map { _ in backoff.next() }
@@ -91,7 +91,7 @@ struct FailoverTests {
         #expect(pauses[19] >= .milliseconds(750))
     }
 
-    @Test("a client that reaches no endpoint fails at once and says which and why")
+    @Test("a client that reaches no endpoint fails immediately with the connection error")
     func unreachable() async throws {
         let client = KVClient(
             KVClientConfiguration(endpoints: try Endpoint.list("127.0.0.1:1,127.0.0.1:2")))

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVClient
 
-/// A server whose machine stands still: the kernel takes connections and bytes, nobody answers.
+/// A frozen server: the kernel accepts connections and data, but the process never responds.
 private final class FrozenServer: Sendable {
     private final class Counter: ChannelInboundHandler, Sendable {
         typealias InboundIn = ByteBuffer
@@ -33,7 +33,7 @@ private final class FrozenServer: Sendable {
     func stop() async throws { try await listener.close() }
 }
 
-@Suite("A server that accepts connections and never answers")
+@Suite("A server that accepts connections and never responds")
 struct FrozenServerTests {
     private func client(_ endpoints: String...) throws -> KVClient {
         KVClient(
@@ -42,7 +42,7 @@ struct FrozenServerTests {
                 dialTimeout: .milliseconds(300), commandTimeout: .seconds(5)))
     }
 
-    @Test("gets no write; the next endpoint does, and is preferred from then on")
+    @Test("a write skips the frozen server, and the next endpoint becomes preferred")
     func nextEndpoint() async throws {
         let frozen = try await FrozenServer()
         let healthy = try await TestServer(revision: 7)
@@ -58,18 +58,18 @@ struct FrozenServerTests {
         try await frozen.stop()
     }
 
-    @Test("alone, it makes a write fail as one that certainly didn't happen")
+    @Test("a write to a frozen server fails as unreachable, not with an unknown outcome")
     func alone() async throws {
         let frozen = try await FrozenServer()
         let client = try client(frozen.endpoint)
         let error = await #expect(throws: KVClientError.self) { try await client.put([1], [2]) }
         #expect(error?.kind == .unreachable)
-        #expect(error?.cause.contains("no answer within") == true)
+        #expect(error?.cause.contains("no response within") == true)
         await client.shutdown()
         try await frozen.stop()
     }
 
-    @Test("many of them leave time for the one that answers")
+    @Test("several frozen endpoints leave enough of the timeout for a healthy one")
     func several() async throws {
         var frozen: [FrozenServer] = []
         for _ in 0..<4 { frozen.append(try await FrozenServer()) }
@@ -85,7 +85,7 @@ struct FrozenServerTests {
         for server in frozen { try await server.stop() }
     }
 
-    @Test("a call that waits for it ends when its task is cancelled")
+    @Test("cancelling the task ends a request that waits for a frozen server")
     func cancellation() async throws {
         let frozen = try await FrozenServer()
         let client = KVClient(
@@ -94,8 +94,7 @@ struct FrozenServerTests {
                 commandTimeout: .seconds(60)))
         let session = LeaseSession(client, ttlSeconds: 10)
         let granting = Task { try await session.start() }
-        // Long enough for the connection to stand and the wait to have begun; it may also be
-        // earlier.
+        // Usually the request is waiting by now, but the test also holds if it is not.
         try await Task.sleep(for: .milliseconds(50))
         let started = ContinuousClock.now
         granting.cancel()

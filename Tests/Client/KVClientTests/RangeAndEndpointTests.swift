@@ -4,14 +4,14 @@ import Testing
 
 @Suite("Ranges and endpoints")
 struct RangeAndEndpointTests {
-    @Test("a prefix ends at the first key behind all keys that have it")
+    @Test("the end of a prefix range is the first key after all keys with the prefix")
     func prefixEnd() {
         #expect(KeyRange.prefix([0x61]).end == [0x62])
         #expect(KeyRange.prefix([0x61, 0xff]).end == [0x62])
         #expect(KeyRange.prefix([0xff, 0xff]).end == [0])
     }
 
-    @Test("the empty prefix, and an empty first key, mean every key")
+    @Test("an empty prefix and an empty start key select every key")
     func everything() {
         #expect(KeyRange.prefix([]).start == [0] && KeyRange.prefix([]).end == [0])
         #expect(KeyRange.from([]).start == [0] && KeyRange.from([]).end == [0])
@@ -19,7 +19,7 @@ struct RangeAndEndpointTests {
     }
 
     @Test(
-        "an endpoint is a URL, an address with a port, or a host alone",
+        "an endpoint can be a URL, a host and port, or a bare host",
         arguments: [
             ("http://10.0.0.1:22379", "10.0.0.1", 22_379), ("localhost:1", "localhost", 1),
             ("http://a.example/", "a.example", 2_379), ("[::1]:2379", "::1", 2_379),
@@ -30,7 +30,7 @@ struct RangeAndEndpointTests {
     }
 
     @Test(
-        "what is no endpoint is refused, with what is wrong",
+        "an invalid endpoint is rejected with the expected form",
         arguments: [
             "ftp://a:1", "a:0", "a:70000", "a:x", ":2379", "", "a/b:1", "[::1]x", "unix://s",
         ])
@@ -40,7 +40,7 @@ struct RangeAndEndpointTests {
         #expect(error?.description.contains("http://HOST:PORT") == true)
     }
 
-    @Test("a list of endpoints is separated by commas and not empty")
+    @Test("a list of endpoints is comma-separated and cannot be empty")
     func list() throws {
         #expect(try Endpoint.list("a:1,b:2").map(\.port) == [1, 2])
         #expect(throws: KVClientError.self) { try Endpoint.list(",") }

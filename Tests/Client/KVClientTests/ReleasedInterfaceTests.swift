@@ -1,11 +1,11 @@
-// As a program outside sees the library: no `@testable` here.
+// No `@testable` import: this file sees the library as an application does.
 
 import KVClient
 import Testing
 
-/// What the first release offered is in people's programs. It has to compile as it stands here for
-/// ever; each release adds to it.
-@Suite("The interface that was released")
+/// Applications use the released API, so this code must keep compiling unchanged. Each release adds
+/// to it.
+@Suite("The released API")
 struct ReleasedInterfaceTests {
     private func everyCall(_ client: KVClient, _ key: [UInt8]) async throws {
         let _: Etcd.KeyValue? = try await client.get(key)
@@ -45,7 +45,7 @@ struct ReleasedInterfaceTests {
         options.previousValues = true
         options.progressNotifications = true
         let watch: Watch = client.watch(options)
-        // No case may be added: this would no longer compile.
+        // This switch is exhaustive, so adding a case would break applications.
         switch try await watch.next() {
         case .established(let endpoint, let revision): _ = (endpoint.host, revision)
         case .events(let events, let revision): _ = (events as [Etcd.Event], revision)
@@ -83,7 +83,7 @@ struct ReleasedInterfaceTests {
         }
     }
 
-    @Test("compiles, and what needs no server does what it did")
+    @Test("the released API compiles, and its value types behave as before")
     func values() async throws {
         let client = KVClient(
             KVClientConfiguration(

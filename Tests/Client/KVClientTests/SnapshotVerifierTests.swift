@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVClient
 
-@Suite("The hash at a snapshot's end")
+@Suite("Snapshot hash verification")
 struct SnapshotVerifierTests {
     private func isValid(_ bytes: [UInt8], pieces: Int) -> Bool {
         var verifier = SnapshotVerifier()
@@ -14,14 +14,14 @@ struct SnapshotVerifierTests {
     }
 
     @Test(
-        "bytes with their SHA-256 behind them verify, however they are cut", arguments: [1, 7, 500])
+        "data with a trailing SHA-256 verifies at any chunk size", arguments: [1, 7, 500])
     func valid(pieces: Int) {
         let content = (0..<300).map { UInt8(truncatingIfNeeded: $0) }
         let whole = content + Array(SHA256.hash(data: content))
         #expect(isValid(whole, pieces: pieces))
     }
 
-    @Test("a changed, a missing and an additional byte are found")
+    @Test("a changed, missing or additional byte fails verification")
     func invalid() {
         let content: [UInt8] = [1, 2, 3]
         let whole = content + Array(SHA256.hash(data: content))

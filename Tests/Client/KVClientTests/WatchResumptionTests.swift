@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVClient
 
-@Suite("Where a watch goes on")
+@Suite("Watch resumption")
 struct WatchResumptionTests {
     private func response(
         revision: Int64, _ change: (inout Etcdserverpb_WatchResponse) -> Void = { _ in }
@@ -20,7 +20,7 @@ struct WatchResumptionTests {
         return event
     }
 
-    @Test("a watch from now on remembers when that was, before the first change")
+    @Test("a watch of future changes records its start revision before the first event")
     func fromNow() {
         var resumption = WatchResumption(startRevision: 0)
         #expect(
@@ -29,7 +29,7 @@ struct WatchResumptionTests {
         #expect(resumption.nextRevision == 8)
     }
 
-    @Test("it goes on behind the last change it told, not behind the server's revision")
+    @Test("a watch resumes after its last event, not after the server's revision")
     func behindEvents() {
         var resumption = WatchResumption(startRevision: 3)
         let step = resumption.take(response(revision: 90) { $0.events = [event(3), event(5)] })
@@ -37,14 +37,14 @@ struct WatchResumptionTests {
         #expect(resumption.nextRevision == 6)
     }
 
-    @Test("standing again after an interruption changes nothing about the place")
+    @Test("re-creating a watch after an interruption keeps its position")
     func reestablished() {
         var resumption = WatchResumption(startRevision: 6)
         _ = resumption.take(response(revision: 90) { $0.created = true })
         #expect(resumption.nextRevision == 6)
     }
 
-    @Test("progress moves the place forward and never back")
+    @Test("a progress notification never moves the position backwards")
     func progress() {
         var resumption = WatchResumption(startRevision: 6)
         #expect(resumption.take(response(revision: 9)) == .tell(.progress(revision: 9)))
@@ -52,7 +52,7 @@ struct WatchResumptionTests {
         #expect(resumption.nextRevision == 10)
     }
 
-    @Test("compaction is told as such, any other end as a refusal with its reason")
+    @Test("a compaction is reported as such, and any other cancellation as a rejection")
     func ends() {
         var resumption = WatchResumption(startRevision: 2)
         let compacted = response(revision: 9) {
@@ -76,7 +76,7 @@ struct WatchResumptionTests {
         return header
     }
 
-    @Test("a cluster never goes back; one whose id, revision or term did was made anew")
+    @Test("a different cluster ID, or a lower revision or term, indicates a rebuilt cluster")
     func rebuilt() {
         var seen = SeenCluster()
         #expect(seen.admits(header(1, term: 1, 1)))
@@ -84,7 +84,7 @@ struct WatchResumptionTests {
         seen.add(header(1, term: 3, 80))
         #expect(seen.admits(header(1, term: 3, 90)) && seen.admits(header(1, term: 4, 95)))
         #expect(seen.contradiction(header(1, term: 3, 89)) == "its revision is 89 and was 90")
-        #expect(seen.contradiction(header(2, term: 3, 95)) == "its id is 2 and was 1")
+        #expect(seen.contradiction(header(2, term: 3, 95)) == "its ID is 2 and was 1")
         #expect(seen.contradiction(header(1, term: 2, 95)) == "its term is 2 and was 3")
     }
 }

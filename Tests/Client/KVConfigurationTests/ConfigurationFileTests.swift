@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(
-        "a broken document never replaces the valid one in the cache",
+        "an invalid document never replaces the valid one in the cache",
         arguments: [
             ("http", "port: 80", "port: 81\n\thost: a"), ("http", #"{"port": 80}"#, #"{"port""#),
             ("http", "port: 80", "\"port: 81"), ("http", "[1, 2]", "[1, 2"),

@@ -6,7 +6,7 @@ import Testing
 @testable import KVConfiguration
 
 @Suite("The provider without a server") struct ProviderTests {
-    /// Nobody listens there.
+    /// Its endpoint is a closed port.
     private let client: KVClient
 
     init() throws {
@@ -25,7 +25,7 @@ import Testing
             .path
     }
 
-    @Test("a watcher hears what is known, and then only what is different for it")
+    @Test("a watcher receives the current value, and then only changes of that value")
     func watching() async throws {
         let provider = provider(["/app/port": "80", "/app/name": "a"])
         let config = ConfigReader(provider: provider)
@@ -49,18 +49,18 @@ import Testing
         #expect("\(provider)" == "KVConfigurationProvider[/app/][2 keys]")
     }
 
-    @Test("a required value that makes no sense is named")
+    @Test("an invalid required value throws an error that names its key")
     func required() {
         let config = ConfigReader(provider: provider(["/app/port": "eighty"]))
         #expect(config.int(forKey: "port", default: 1) == 1)
         #expect(
             throws: KVConfigurationError(
-                place: "/app/port", cause: #"a whole number was asked for, and "eighty" isn't that"#
+                place: "/app/port", cause: #"expected an integer, but found "eighty""#
             )
         ) { try config.requiredInt(forKey: "port") }
     }
 
-    @Test("a copy is read as it was written, and only its owner may read it")
+    @Test("the cache file round-trips, and only its owner can read it")
     func copy() throws {
         let copy = ConfigurationCopy(path: temporaryPath())
         defer { unlink(copy.path) }
@@ -74,7 +74,7 @@ import Testing
         let attributes = try FileManager.default.attributesOfItem(atPath: copy.path)
         #expect(attributes[.posixPermissions] as? Int == 0o600)
 
-        // A line that was cut off costs its key only.
+        // A truncated line loses only its own key.
         let whole = try String(contentsOfFile: copy.path, encoding: .utf8)
         try #"\#(whole)"/app/cut" "abc"#.write(
             toFile: copy.path, atomically: false, encoding: .utf8)
@@ -85,7 +85,7 @@ import Testing
         }
     }
 
-    @Test("a start without a server takes the copy, or nothing if that is allowed, or fails")
+    @Test("without a server, startup uses the cache file, starts empty if allowed, or fails")
     func start() async throws {
         var options = KVConfigurationProvider.Options()
         options.copyPath = temporaryPath()

@@ -6,7 +6,7 @@ import Testing
 @testable import KVConfiguration
 
 extension StoredConfiguration {
-    /// One under `/app/` with these values.
+    /// A configuration under `/app/` with these values.
     init(_ values: KeyValuePairs<String, String>, secrets: [String] = []) {
         self.init(providerName: "test", prefix: "/app/", secrets: SecretNames(secrets))
         _ = put(values)
@@ -30,7 +30,7 @@ extension StoredConfiguration {
         try value(forKey: AbsoluteConfigKey(ConfigKey(key)), type: .string).value?.isSecret
     }
 
-    /// What the error says when a value is asked for.
+    /// The error message from reading a value; nil if the read succeeds.
     func fault(_ key: String, _ type: ConfigType) -> String? {
         do {
             _ = try content(key, type)
@@ -41,8 +41,8 @@ extension StoredConfiguration {
     }
 }
 
-@Suite("What stands in the store, as a configuration") struct StoredConfigurationTests {
-    @Test("a name is a path below the prefix")
+@Suite("Stored configuration") struct StoredConfigurationTests {
+    @Test("a setting's name maps to a key path under the prefix")
     func names() throws {
         let configuration = StoredConfiguration([
             "/app/http/port": "80", "/app/name": "shop", "/other/name": "bank",
@@ -57,7 +57,7 @@ extension StoredConfiguration {
     }
 
     @Test(
-        "a text becomes what was asked for",
+        "a string is converted to the requested type",
         arguments: [
             (" 42\n", .int, .int(42)), ("1e3", .int, .int(1_000)), ("-0.5", .double, .double(-0.5)),
             ("True", .bool, .bool(true)), ("off", .bool, .bool(false)), ("0", .bool, .bool(false)),
@@ -77,43 +77,43 @@ extension StoredConfiguration {
     }
 
     @Test(
-        "a text that can't become it is named, with what there is instead",
+        "a conversion error names the key, the expected type and the value",
         arguments: [
-            ("eighty", .int, #"/app/x: a whole number was asked for, and "eighty" isn't that"#),
-            ("1.5", .int, #"/app/x: a whole number was asked for, and "1.5" isn't that"#),
-            ("", .double, #"/app/x: a number was asked for, and "" isn't that"#),
-            ("maybe", .bool, #"/app/x: true or false was asked for, and "maybe" isn't that"#),
+            ("eighty", .int, #"/app/x: expected an integer, but found "eighty""#),
+            ("1.5", .int, #"/app/x: expected an integer, but found "1.5""#),
+            ("", .double, #"/app/x: expected a number, but found """#),
+            ("maybe", .bool, #"/app/x: expected true or false, but found "maybe""#),
             (
                 "1, b", .intArray,
-                #"/app/x: a list of whole numbers was asked for, and "b" isn't that"#
+                #"/app/x: expected a list of integers, but found "b""#
             ),
             (
                 "[a, b", .stringArray,
-                #"/app/x: a list was asked for; write it as ["a", "b"] or as a, b"#
+                #"/app/x: expected a list; write it as ["a", "b"] or as a, b"#
             ),
             (
                 "[[a]]", .stringArray,
-                "/app/x: a list of single values was asked for, and this one holds lists, maps or null"
+                "/app/x: expected a list of scalars, but the list contains lists, maps or null"
             ),
         ] as [(String, ConfigType, String)])
     func faults(text: String, type: ConfigType, fault: String) {
         #expect(StoredConfiguration(["/app/x": text]).fault("x", type) == fault)
     }
 
-    @Test("bytes that are no text are no string")
+    @Test("a value that is not UTF-8 can be read as bytes but not as a string")
     func binary() throws {
         var configuration = StoredConfiguration([:])
         _ = configuration.replace(with: [(key: "/app/x", value: [0xff, 0x3a, 0x20])])
         #expect(try configuration.content("x", .bytes) == .bytes([0xff, 0x3a, 0x20]))
         #expect(
             configuration.fault("x", .string)
-                == "/app/x: a text was asked for, and the value isn't UTF-8")
+                == "/app/x: expected a string, but the value is not UTF-8")
     }
 
     // MARK: - Documents
 
     @Test(
-        "a document supplies what stands below its key",
+        "a document supplies the settings below its key",
         arguments: [
             #"{"port": 80, "tls": {"on": true, "names": ["a", "b"]}, "none": null, "a.b": "c"}"#,
             "port: 80\ntls:\n  on: true\n  names:\n  - a\n  - b\nnone:\na.b: c\n",
@@ -131,10 +131,10 @@ extension StoredConfiguration {
         #expect(try configuration.content("http") == .string(text))
         #expect(
             configuration.fault("http.tls.names", .int)
-                == "tls.names in /app/http: a single value was asked for, and this is a list")
+                == "tls.names in /app/http: expected a scalar, but the value is a list")
     }
 
-    @Test("the longest key counts, and the prefix itself may hold a document for all")
+    @Test("the longest key takes precedence, and the prefix itself can hold a document")
     func precedence() throws {
         let configuration = StoredConfiguration([
             "/app/": #"{"http": {"port": 1, "host": "a", "path": "/"}, "name": "x"}"#,
@@ -146,28 +146,28 @@ extension StoredConfiguration {
         #expect(try configuration.content("name") == .string("x"))
     }
 
-    @Test("a broken document says where; one that was fit for use before is read on")
+    @Test("an invalid document reports the line, and a previous valid version stays in use")
     func brokenDocuments() throws {
         let broken = "port: 80\n\thost: a\n"
         var configuration = StoredConfiguration(["/app/http": broken])
         let fault = try #require(configuration.fault("http.port", .int))
-        #expect(fault.hasPrefix("/app/http: a document was looked for, and line 2 can't be read: "))
+        #expect(fault.hasPrefix("/app/http: invalid document: cannot parse line 2: "))
 
         #expect(configuration.put(["/app/http": "port: 81"]).slips.isEmpty)
         let taken = configuration.put(["/app/http": broken])
         #expect(taken.isDifferent && taken.slips.count == 1)
         #expect(
-            taken.slips.first?.description.hasSuffix("what it said before still counts") == true)
+            taken.slips.first?.description.hasSuffix("the previous version stays in use") == true)
         #expect(try configuration.content("http.port", .int) == .int(81))
         #expect(configuration.put(["/app/http": broken]).isDifferent == false)
 
-        // Whoever writes a plain text means it.
+        // A plain string replaces the document deliberately.
         #expect(configuration.put(["/app/http": "off"]).slips.isEmpty)
         #expect(try configuration.content("http.port", .int) == nil)
     }
 
     @Test(
-        "plain texts that look a little like documents are plain texts",
+        "strings that only resemble documents are read as plain strings",
         arguments: [
             "http://a:80/", "a, b", "-1", "--flag", "12:30",
             "-----BEGIN CERTIFICATE-----\nAA:\n-----END-----",
@@ -186,7 +186,7 @@ extension StoredConfiguration {
         #expect(try configuration.content("x.b.q", .int) == .int(3))
     }
 
-    @Test("a document of too many in each other is refused")
+    @Test("a document that is nested too deeply is rejected")
     func depth() {
         let deep = String(repeating: #"{"a":"#, count: 40) + "1" + String(repeating: "}", count: 40)
         let fault = StoredConfiguration(["/app/x": deep]).fault("x.a", .int)
@@ -195,7 +195,7 @@ extension StoredConfiguration {
 
     // MARK: - Secrets
 
-    @Test("a secret's name stands for all below it, and for the documents that hold it")
+    @Test("a secret name covers the settings below it and the documents that contain it")
     func secrets() throws {
         let configuration = StoredConfiguration(
             [
@@ -212,13 +212,13 @@ extension StoredConfiguration {
         #expect(try configuration.isSecret("dbx") == false)
         #expect(
             configuration.fault("db.password", .int)
-                == "/app/db/password: a whole number was asked for, and the secret value isn't that"
+                == "/app/db/password: expected an integer, but found a different secret value"
         )
         #expect("\(configuration)" == "test[5 keys]")
         #expect(try StoredConfiguration(["/app/x": "1"], secrets: [""]).isSecret("x") == true)
     }
 
-    @Test("what is wrong with a document doesn't repeat it")
+    @Test("a parse error does not quote the document")
     func faultWithoutText() throws {
         var configuration = StoredConfiguration(["/app/db": "password: *hidden"])
         #expect(configuration.fault("db.password", .string)?.contains("hidden") == false)
@@ -227,7 +227,7 @@ extension StoredConfiguration {
         #expect(slips.count == 1 && !"\(slips)".contains("hidden"))
     }
 
-    @Test("a copy has secrets only if it is asked to, and documents without them")
+    @Test("the cache omits secret keys and secret parts of documents unless secrets are enabled")
     func pairs() throws {
         let configuration = StoredConfiguration(
             [

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVDiscovery
 
-@Suite("What stands under an instance's key") struct InstanceReaderTests {
+@Suite("Instance records") struct InstanceReaderTests {
     private func read(_ value: String, key: String = "/services/web/a") throws -> ServiceInstance {
         let place = try #require(InstanceKeys().place(of: key))
         return try InstanceReader.read(place, value: Array(value.utf8))
@@ -21,13 +21,13 @@ import Testing
         return instance
     }
 
-    @Test("our own object comes back as it was")
+    @Test("Martlet's own record round-trips")
     func ownObject() throws {
         let bytes = InstanceRecord.bytes(of: full())
         #expect(try read(String(decoding: bytes, as: UTF8.self)) == full())
     }
 
-    @Test("gRPC's resolver for etcd and readers of SkyDNS records find their fields in it")
+    @Test("a record has the fields that gRPC's resolver for etcd and SkyDNS readers need")
     func foreignReaders() throws {
         let text = String(decoding: InstanceRecord.bytes(of: full()), as: UTF8.self)
         #expect(text.contains(#""Op":0,"Addr":"[2001:db8::1]:80""#))
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test(
-        "every form in use is understood",
+        "all common record formats are parsed",
         arguments: [
             (#"{"Op":0,"Addr":"10.0.0.1:80","Metadata":null}"#, "10.0.0.1:80"),
             (#"{"Op":0,"Addr":"[::1]:80","Metadata":{"a":1}}"#, "[::1]:80"),
@@ -52,17 +52,17 @@ import Testing
     }
 
     @Test(
-        "an address in the key counts, whatever the value is",
+        "an address in the key is used if the value has none",
         arguments: ["", "up", "{}", "{\"a\":1}"])
     func keys(value: String) throws {
         #expect(try read(value, key: "/services/web/10.0.0.1:80").address == "10.0.0.1:80")
     }
 
     @Test(
-        "a value that makes no sense says why",
+        "an invalid value is rejected with the reason",
         arguments: [
             ("hello", "neither"), ("{}", "no host"), (#"{"host":"a","port":70000}"#, "port"),
-            (#"{"host":"a""#, "comma"), (#"{"host":"a"} x"#, "follows"),
+            (#"{"host":"a""#, "comma"), (#"{"host":"a"} x"#, "after the object"),
             (#"{"host":"a","status":"great"}"#, "great"),
         ])
     func faults(value: String, part: String) throws {
@@ -70,7 +70,7 @@ import Testing
         #expect(fault?.reason.contains(part) == true)
     }
 
-    @Test("what stands among the critical ones isn't to be used")
+    @Test("an instance under the .critical prefix has the status critical")
     func critical() throws {
         let instance = try read("10.0.0.1:80", key: "/services/.critical/web/a")
         #expect(instance.service == "web" && instance.status == .critical)

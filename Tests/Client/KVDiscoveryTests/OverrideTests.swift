@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test(
-        "keys round-trip and are never taken for instances",
+        "override keys round-trip and are never parsed as instance keys",
         arguments: ["web", "a:b", "pg/p1", "10.0.0.1:80", "%2F", "é %", "\u{301}x"])
     func keyFormat(name: String) {
         for kind in InstanceKeys.OverrideKind.allCases {

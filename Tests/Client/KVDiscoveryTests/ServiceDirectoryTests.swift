@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVDiscovery
 
-@Suite("Who is there") struct ServiceDirectoryTests {
+@Suite("Service directory") struct ServiceDirectoryTests {
     private func pair(_ key: String, _ value: String = "") -> Etcd.KeyValue {
         var pair = Etcd.KeyValue()
         pair.key = Data(key.utf8)
@@ -19,7 +19,7 @@ import Testing
         return event
     }
 
-    @Test("a notice names the services that look different")
+    @Test("applying an update returns the services that changed")
     func changes() {
         var directory = ServiceDirectory()
         let all = [
@@ -37,7 +37,7 @@ import Testing
         #expect(directory.take(.state([], revision: 6)) == ["web"])
     }
 
-    @Test("an instance that falls ill is there once, in its new state")
+    @Test("an instance that becomes critical is listed once, with its new status")
     func move() {
         var directory = ServiceDirectory()
         _ = directory.take(.state([pair("/services/web/1", "b:1")], revision: 1))
@@ -46,7 +46,7 @@ import Testing
         #expect(directory.instances(of: "web").map(\.status) == [.critical])
     }
 
-    @Test("a broken value costs one instance, and is named")
+    @Test("an invalid value drops only its own instance, and is reported")
     func faults() {
         var directory = ServiceDirectory()
         let all = [pair("/services/web/1", "b:1"), pair("/services/web/2", "{")]
@@ -58,14 +58,14 @@ import Testing
     }
 
     @Test(
-        "names that would break out of their key are refused",
+        "names that would corrupt the key layout are rejected",
         arguments: ["", "a/b", ".critical", "a b", "a\n"])
     func names(name: String) {
         #expect(InstanceKeys.fault(inName: name) != nil)
         #expect(InstanceKeys.fault(inName: "web.v1-é") == nil)
     }
 
-    @Test("the last good copy holds what was kept, and nothing of a broken line")
+    @Test("the cache file round-trips and skips a malformed line")
     func copy() throws {
         let path =
             FileManager.default.temporaryDirectory.path + "/copy-\(UInt64.random(in: 0 ... .max))"

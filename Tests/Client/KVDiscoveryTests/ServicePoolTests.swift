@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVDiscovery
 
-@Suite("Which instance is chosen") struct ServicePoolTests {
+@Suite("Load balancing") struct ServicePoolTests {
     private let start = ContinuousClock.now
 
     private func pool(_ strategy: PickStrategy, weights: [Int] = [1, 1, 1]) -> ServicePool {
@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    /// Chosen ids in order; connections end at once.
+    /// The selected IDs, in order. Each connection is released immediately.
     private func choices(_ pool: inout ServicePool, _ count: Int, key: String = "") -> [String] {
         (0..<count).compactMap { _ in
             let id = pool.take(key: key, at: start)?.id
@@ -29,13 +29,13 @@ import Testing
         }
     }
 
-    @Test("one after the other")
+    @Test("round robin selects each instance in turn")
     func roundRobin() {
         var pool = pool(.roundRobin)
         #expect(choices(&pool, 6) == ["0", "1", "2", "0", "1", "2"])
     }
 
-    @Test("any of them, each about as often, and the same ones for the same seed")
+    @Test("random selection is uniform, and deterministic for a seed")
     func random() {
         var (pool, twin) = (pool(.random), pool(.random))
         let chosen = choices(&pool, 3_000)
@@ -43,19 +43,19 @@ import Testing
         for id in ["0", "1", "2"] { #expect((850...1_150).contains(chosen.count { $0 == id })) }
     }
 
-    @Test("as often as the weight says, evenly spread")
+    @Test("weighted selection follows the weights and interleaves the instances")
     func weighted() {
         var pool = pool(.weighted, weights: [5, 1, 1])
         let chosen = choices(&pool, 7)
         #expect(chosen.count { $0 == "0" } == 5 && Set(chosen).count == 3)
         #expect(
-            chosen.suffix(2) != ["1", "2"], "a heavy instance doesn't get its turns in one piece")
+            chosen.suffix(2) != ["1", "2"], "a heavy instance's turns are interleaved")
         // Weights may change at any time.
         pool.update(instances([0, 1, 1]))
         #expect(!choices(&pool, 20).contains("0"))
     }
 
-    @Test("the one with the fewest connections for its weight")
+    @Test("least connections selects by connection count relative to weight")
     func leastConnections() {
         var pool = pool(.leastConnections, weights: [2, 1, 1])
         let chosen = (0..<8).compactMap { _ in pool.take(at: start)?.id }
@@ -64,7 +64,7 @@ import Testing
         #expect(pool.take(at: start)?.id == "2")
     }
 
-    @Test("a key stays where it is when others come and go")
+    @Test("consistent hashing moves only the keys of a removed instance")
     func consistentHash() {
         var pool = pool(.consistentHash, weights: Array(repeating: 1, count: 10))
         let keys = (0..<1_000).map { "user\($0)" }
@@ -78,14 +78,14 @@ import Testing
         #expect(moved.allSatisfy { $0.0 == "9" } && (50...170).contains(moved.count))
     }
 
-    @Test("who fails keeps out, is tried once after a while, and comes back")
+    @Test("a failing instance is excluded, gets one trial after the backoff, and recovers")
     func breaker() {
         var pool = pool(.roundRobin)
         for _ in 0..<3 { pool.fail("1", at: start) }
         #expect(!choices(&pool, 6).contains("1"))
         let later = start + .milliseconds(1_100)
         let chosen = (0..<4).compactMap { _ in pool.take(at: later)?.id }
-        #expect(chosen.count { $0 == "1" } == 1, "one try decides")
+        #expect(chosen.count { $0 == "1" } == 1, "a half-open breaker admits one trial")
         pool.fail("1", at: later)
         #expect(!(0..<4).contains { _ in pool.take(at: later + .milliseconds(1_100))?.id == "1" })
         #expect((0..<4).contains { _ in pool.take(at: later + .milliseconds(2_100))?.id == "1" })
@@ -93,7 +93,7 @@ import Testing
         #expect((0..<6).count { _ in pool.take(at: later)?.id == "1" } == 2)
     }
 
-    @Test("where all fail, one is tried all the same, but none that failed just now")
+    @Test("with all breakers open an instance is still selected, except those already tried")
     func allFail() {
         var pool = pool(.roundRobin)
         for id in ["0", "1", "2"] { for _ in 0..<3 { pool.fail(id, at: start) } }
@@ -102,7 +102,7 @@ import Testing
         #expect(pool.take(without: ["0", "1", "2"], at: start) == nil)
     }
 
-    @Test("who leaves isn't chosen, who stays keeps its connections")
+    @Test("an update drops unavailable instances and keeps the others' connection counts")
     func update() {
         var pool = pool(.leastConnections)
         _ = pool.take(at: start)

@@ -56,7 +56,7 @@ import Testing
         #expect(chosen(&pool, after: .seconds(1)) == ["a1", "a2"])
     }
 
-    @Test("invalid names are refused", arguments: ["", "a b", "-a", "zürich", "a\n"])
+    @Test("invalid names are rejected", arguments: ["", "a b", "-a", "zürich", "a\n"])
     func invalid(name: String) {
         let error = #expect(throws: ZonePreference.InvalidZone.self) { try ZonePreference(name) }
         #expect(error?.description.contains("such as eu-west-1a") == true)

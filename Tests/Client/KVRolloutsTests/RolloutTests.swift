@@ -41,9 +41,9 @@ extension InstanceView {
     }
 }
 
-@Suite("Who gets new values first")
+@Suite("Rollout targets")
 struct TargetTests {
-    @Test("names, labels and shares are read as people type them")
+    @Test("subscribers, labels and percentages are parsed, with optional spaces")
     func texts() throws {
         let instance = try InstanceIdentity("web-1, region=eu, tier = canary")
         #expect(instance.name == "web-1")
@@ -68,7 +68,7 @@ struct TargetTests {
     }
 
     @Test(
-        "who has the new values keeps them when others get them, too",
+        "a target covers another only if it includes all of its subscribers",
         arguments: [
             ("10%", "10%", true), ("10%", "20%", true), ("20%", "10%", false),
             ("10%", "region=eu", false), ("region=eu", "99%", false), ("region=eu", "100%", true),
@@ -79,7 +79,7 @@ struct TargetTests {
         #expect(try RolloutTarget(next).covers(try RolloutTarget(former)) == expected)
     }
 
-    @Test("a share is about as large as it says, and every larger one holds it")
+    @Test("a percentage selects about that fraction, and a larger one is a superset")
     func shares() {
         let instances = (0..<5_000).map { InstanceIdentity(name: "web-\($0)") }
         func members(_ share: Double, _ salt: String = "a") -> Set<String> {
@@ -95,11 +95,11 @@ struct TargetTests {
             smaller = chosen
         }
         #expect(smaller.count == instances.count)
-        #expect(members(10, "b") != members(10), "others try the next one")
+        #expect(members(10, "b") != members(10), "another salt selects other subscribers")
     }
 }
 
-@Suite("What an instance sees")
+@Suite("A subscriber's view")
 struct InstanceViewTests {
     private func view(_ name: String = "web-1,region=eu") throws -> InstanceView {
         var view = InstanceView(try InstanceIdentity(name), .prefix(Array("c/".utf8)))
@@ -107,7 +107,7 @@ struct InstanceViewTests {
         return view
     }
 
-    @Test("new values lie over stable ones for whom they are meant")
+    @Test("staged values overlay stable ones only for targeted subscribers")
     func merged() throws {
         for (name, isMeant) in [("web-1,region=eu", true), ("web-2,region=us", false)] {
             var view = try view(name)
@@ -116,7 +116,7 @@ struct InstanceViewTests {
                 pair("martlet/rollouts/values/c/new", "2", 5),
                 pair("martlet/rollouts/values/other", "2", 5),
             ])
-            #expect(view.values() == ["c/a": "1", "c/b": "1"], "nobody has said for whom they are")
+            #expect(view.values() == ["c/a": "1", "c/b": "1"], "the rollout has no record yet")
             _ = view.applyRollouts([put(record, rollout(.labels(["region": "eu"])), 6)])
             #expect(view.look().count == (isMeant ? 2 : 0))
             #expect(
@@ -127,7 +127,7 @@ struct InstanceViewTests {
         }
     }
 
-    @Test("nobody gets values that are still being written")
+    @Test("no subscriber receives the values of a draft")
     func draft() throws {
         var view = try view()
         var rollout = Rollout(prefix: Array("c/".utf8), target: .share(100), salt: "s")
@@ -142,7 +142,7 @@ struct InstanceViewTests {
         #expect(view.values()["c/a"] == "2")
     }
 
-    @Test("a refusal gives all their old values back, unless the rollout goes on")
+    @Test("a failure report reverts all subscribers, unless the rollout continues on failure")
     func refusals() throws {
         for goesOn in [false, true] {
             var view = try view()
@@ -156,13 +156,13 @@ struct InstanceViewTests {
             _ = view.applyRollouts([put("martlet/rollouts/refusals/c//web-9", refusal, 7)])
             #expect(view.look().count == (goesOn ? 0 : 1))
             #expect(view.values()["c/a"] == (goesOn ? "2" : "1"))
-            // Another try.
+            // Restarting the rollout supersedes the report.
             _ = view.applyRollouts([put(record, rollout(.share(100)), 8)])
             #expect(view.values()["c/a"] == "2")
         }
     }
 
-    @Test("whoever has the new values notices nothing when all get them")
+    @Test("a promotion produces no events for a subscriber that has the staged values")
     func promotion() throws {
         var view = try view()
         view.replaceRollouts(with: [
@@ -172,17 +172,17 @@ struct InstanceViewTests {
         let ended = view.applyRollouts([
             deletion(record, 7), deletion("martlet/rollouts/values/c/a", 7),
         ])
-        #expect(ended, "the stable values have to be read again before anybody looks")
+        #expect(ended, "the stable values must be read again first")
         view.replaceStable(with: [pair("c/a", "2", 7), pair("c/b", "1", 3)], revision: 7)
         #expect(view.look().isEmpty)
-        // What the watch tells from before is old.
+        // A watch event from before the read is skipped.
         view.applyStable([put("c/a", "1.5", 6)], revision: 6)
         #expect(view.look().isEmpty)
         view.applyStable([put("c/a", "3", 8)], revision: 8)
         #expect(view.look().map(\.kv.modRevision) == [8])
     }
 
-    @Test("a value that only the rollout has goes with it")
+    @Test("aborting a rollout deletes a key that existed only as a staged value")
     func abortion() throws {
         var view = try view()
         view.replaceRollouts(with: [
@@ -194,9 +194,9 @@ struct InstanceViewTests {
     }
 }
 
-@Suite("What instances report")
+@Suite("Subscriber status")
 struct ReportTests {
-    @Test("a report is read as it was written")
+    @Test("a status report round-trips")
     func coding() throws {
         var report = InstanceReport(
             instance: try InstanceIdentity("web-1,region=eu"), range: "c/d/")
