@@ -22,7 +22,12 @@ enum Entry {
         } catch {
             let status: Int32 = KVAgentCommand.exitCode(for: error).rawValue
             guard status != ExitStatus.success else { KVAgentCommand.exit(withError: error) }
-            exit(status, saying: TerminalLines.split(KVAgentCommand.fullMessage(for: error)))
+            guard status == ExitCode.validationFailure.rawValue else {
+                end([KVAgentCommand.message(for: error)], status)
+            }
+            let failure: CommandFailure = .usage(
+                error, of: KVAgentCommand.self, arguments: Array(CommandLine.arguments.dropFirst()))
+            end(failure.lines, status)
         }
     }
 

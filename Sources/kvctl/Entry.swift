@@ -1,17 +1,14 @@
-// kvctl: Martlet's command line, for people and for scripts.
+// kvctl: Martlet's command-line client, for operators and scripts.
 //
-// It takes etcdctl's commands, flags and output, so that what one knows and what scripts expect
-// stays true, and adds what is missed there: `ls`, `tree`, `edit`, `import`, `export`, commands run
-// on every change, and leases held for as long as a command runs.
+// It is compatible with etcdctl's commands, flags and output, and adds commands such as `ls`,
+// `tree`, `edit`, `import`, `export`, `history` and `doctor`.
 //
-// Promises. Data goes to stdout, everything else to stderr; the exit code tells how it went (the
-// table is in the help). Nothing is written twice: when the outcome of a write can't be known it
-// says so and exits with 3. Values are bytes: what goes in comes out, unless `--hex` or a table is
-// asked for.
+// Guarantees. Data goes to stdout and everything else to stderr. The exit codes are listed in the
+// help. No write is sent twice: if its outcome is unknown, kvctl says so and exits with 3. Values
+// are bytes and are printed unchanged, except with `--hex` or in a table.
 //
-// `Commands/` has one family of commands per file, `Input/` reads what people type, `Output/` turns
-// answers into text, `Work/` holds what goes on beyond one call. Code here doesn't import the full
-// Foundation: scripts start this program often.
+// Each directory holds one family of commands. `Input/` parses arguments and `Output/` formats
+// responses. This module does not import the full Foundation, because scripts start kvctl often.
 
 import ArgumentParser
 import ClientCommand
@@ -27,20 +24,20 @@ enum Entry {
         exit(await run(arguments()))
     }
 
-    /// Some supervisors start programs without stdin or stdout. The next file or connection would
-    /// take their place, and what is meant for the one would go to the other. What stands there
-    /// instead fails when it is used.
+    /// Some supervisors start programs with stdin or stdout closed. The next file or socket would
+    /// then get that descriptor and receive the stream's data. The placeholder is opened in the
+    /// wrong mode, so using it fails.
     private static func occupyClosedStreams() {
         let streams = [
             (STDIN_FILENO, O_WRONLY), (STDOUT_FILENO, O_RDONLY), (STDERR_FILENO, O_RDONLY),
         ]
         for (descriptor, mode) in streams where fcntl(descriptor, F_GETFD) < 0 {
-            // The lowest free number is taken, which is this one.
+            // open returns the lowest free descriptor, which is this one.
             _ = open("/dev/null", mode)
         }
     }
 
-    /// The arguments byte by byte; `CommandLine.arguments` replaces what is no UTF-8.
+    /// The arguments with their exact bytes. `CommandLine.arguments` replaces invalid UTF-8.
     private static func arguments() -> [String] {
         (1..<max(Int(CommandLine.argc), 1)).compactMap { CommandLine.unsafeArgv[$0] }
             .map { String(rawCString: $0) }
@@ -50,12 +47,13 @@ enum Entry {
     ///
     /// - Returns: the exit code.
     static func run(_ arguments: [String]) async -> Int32 {
-        guard !arguments.isEmpty else {
+        if arguments.isEmpty {
             Output.write(Examples.text)
             return ExitStatus.success
         }
+        let arguments: [String] = ArgumentRewriting.rewrite(arguments)
         do {
-            var command = try KVCtl.parseAsRoot(ArgumentRewriting.rewrite(arguments))
+            var command = try KVCtl.parseAsRoot(arguments)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
@@ -72,22 +70,23 @@ enum Entry {
             Output.complain(error.description)
             return ExitStatus.of(error)
         } catch {
-            return report(usage: error)
+            return report(error, parsing: arguments)
         }
     }
 
-    /// What the argument parser throws: help that was asked for, or a mistake in the arguments.
-    private static func report(usage error: any Error) -> Int32 {
+    /// Prints what the argument parser threw: requested help, or a usage error.
+    private static func report(_ error: any Error, parsing arguments: [String]) -> Int32 {
         let text = KVCtl.fullMessage(for: error)
         switch KVCtl.exitCode(for: error) {
         case .success:
             Output.write(text + "\n")
             return ExitStatus.success
         case .validationFailure:
-            Output.note(lines: TerminalLines.split(text))
-            return ExitStatus.usage
+            let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)
+            Output.complain(lines: failure.lines)
+            return failure.status
         case let code:
-            if !text.isEmpty { Output.note(lines: TerminalLines.split(text)) }
+            if !text.isEmpty { Output.complain(KVCtl.message(for: error)) }
             return code.rawValue
         }
     }

@@ -2,7 +2,7 @@ import ClientCommand
 import KVClient
 
 extension ExitStatus {
-    /// The codes, as the help lists them.
+    /// The list of exit codes in the help.
     static let help = """
         EXIT CODES
           0  success
@@ -14,7 +14,7 @@ extension ExitStatus {
         """
 }
 
-/// Makes a write; if its outcome stays open, says which command shows it.
+/// Runs a write. If its outcome is unknown, the error names `check`, a command that reveals it.
 func writing<Answer>(
     check: @autoclosure () -> String, _ write: () async throws(KVClientError) -> Answer
 ) async throws -> Answer {
@@ -29,7 +29,7 @@ func writing<Answer>(
 }
 
 extension GlobalOptions {
-    /// Makes a change that has nothing to tell but that it is made, and says so.
+    /// Runs a write that returns no data, and prints `done`.
     func change(
         _ done: String, check: String,
         _ change: (KVClient) async throws(KVClientError) -> Etcd.ResponseHeader

@@ -1,7 +1,7 @@
 import ArgumentParser
 import ClientCommand
 
-/// The program `kvctl`.
+/// The root command.
 struct KVCtl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvctl",
@@ -52,7 +52,7 @@ struct KVCtl: AsyncParsableCommand {
         ])
 }
 
-/// What `kvctl` says when it is given nothing to do.
+/// The output of `kvctl` without arguments.
 enum Examples {
     static let text = """
         kvctl is the command-line client for Martlet. Examples:
@@ -67,7 +67,7 @@ enum Examples {
           kvctl rollback config --to 10m                  revert the last ten minutes of changes
           kvctl watch config/ --prefix                    stream changes
           kvctl watch config/ --prefix -- ./reload.sh     run a command now and on every change
-          kvctl lease run --ttl 10 --put /services/web/1=10.0.0.1:80 -- ./server
+          kvctl lease run --ttl 10s --put /services/web/1=10.0.0.1:80 -- ./server
                                                           register a service while it runs
           kvctl service list                              list services and their health
           kvctl lock backups/nightly -- ./backup.sh       run a command under a distributed lock

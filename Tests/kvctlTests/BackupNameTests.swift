@@ -12,7 +12,7 @@ struct BackupNameTests {
     }
 
     @Test(
-        "similar names are not ours",
+        "similar file names are not recognized as backups",
         arguments: [
             "", "backup.snap", "martlet-20260102T030405Z-c0ffee-r42.snap.gz",
             "martlet-20260102T030405Z-c0ffee-r42 (1).snap",
@@ -26,7 +26,7 @@ struct BackupNameTests {
         #expect(BackupName(name) == nil)
     }
 
-    @Test("the revision outranks the clock")
+    @Test("backups are ordered by revision before time")
     func order() {
         let early = BackupName(unixSeconds: 1_000, clusterID: 1, revision: 10)
         let late = BackupName(unixSeconds: 2_000, clusterID: 1, revision: 10)

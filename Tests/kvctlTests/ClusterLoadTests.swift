@@ -3,7 +3,7 @@ import Testing
 
 @testable import kvctl
 
-@Suite("What top calculates and prints")
+@Suite("kvctl top")
 struct ClusterLoadTests {
     private static let start: ContinuousClock.Instant = .now
     private let printer: Printer = Printer(format: .simple, isHex: false)
@@ -20,7 +20,7 @@ struct ClusterLoadTests {
             id: 1, name: "n1", outcome: .reported(details, at: Self.start + .seconds(second)))
     }
 
-    @Test("new rows and restarted counters count from zero")
+    @Test("rates of new rows and reset counters start from zero")
     func rates() {
         let earlier: [LoadSample] = [sample([("steady", 100), ("replaced", 500)], atSecond: 0)]
         let later: [LoadSample] = [

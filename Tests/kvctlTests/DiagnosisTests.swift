@@ -4,10 +4,10 @@ import Testing
 
 @testable import kvctl
 
-/// Clusters as they might be found, and what is concluded from them.
-@Suite("What doctor concludes")
+/// Diagnoses hand-built cluster states.
+@Suite("Doctor diagnosis")
 struct DiagnosisTests {
-    /// Three members without any fault.
+    /// Three healthy members.
     static var healthy: ClusterState {
         ClusterState(members: (1...3).map { member(UInt64($0)) })
     }
@@ -34,13 +34,13 @@ struct DiagnosisTests {
         answer.report.openFileLimit = 1_024
         answer.report.freeDiskBytes = 1 << 34
         answer.report.dataDirectory = "/var/lib/martlet"
-        // As far as this is from here, that may be.
+        // The offset is half of the latency, so the clock is exact.
         answer.clock = ClockReading(told: 10_000_000, asked: 9_900_000, took: .milliseconds(200))
         answer.alarms = []
         return MemberState(member: member, answer: answer)
     }
 
-    /// A fault of the second member's.
+    /// A fault that is injected into the second member.
     struct Fault: Sendable, CustomTestStringConvertible {
         let check: Finding.Check
         let command: String
@@ -64,13 +64,13 @@ struct DiagnosisTests {
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "refused")]
             $0.closedPeerURLs = [ClosedPort(url: "http://10.0.0.2:2380", cause: "refused")]
         },
-        Fault(.members, "hangs", mendedBy: "sudo systemctl restart martlet") {
+        Fault(.members, "frozen", mendedBy: "sudo systemctl restart martlet") {
             $0.answer = nil
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "no answer")]
         },
-        Fault(.members, "cut off", mendedBy: "journalctl") {
+        Fault(.members, "partitioned", mendedBy: "journalctl") {
             $0.answer?.status.leader = 0
-            $0.answer?.readFailure = "it knows no leader"
+            $0.answer?.readFailure = "it has no leader"
         },
         Fault(.members, "does not vote yet", mendedBy: "--watch") {
             $0.answer?.status.isLearner = true
@@ -87,7 +87,7 @@ struct DiagnosisTests {
             $0.closedPeerURLs = [ClosedPort(url: "http://10.0.0.2:2380", cause: "refused")]
             $0.answer?.status.leader = 0
         },
-        Fault(.ports, "sends clients elsewhere", mendedBy: "/etc/martlet/martlet.yaml") {
+        Fault(.ports, "wrong advertised client URL", mendedBy: "/etc/martlet/martlet.yaml") {
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "refused")]
         },
         Fault(.progress, "lags", mendedBy: "sudo systemctl restart martlet") {
@@ -132,7 +132,7 @@ struct DiagnosisTests {
         Diagnosis(cluster: cluster).findings.filter { $0.verdict == .wrong }
     }
 
-    @Test("nothing is wrong where nothing is, and each check says so")
+    @Test("every check passes on a healthy cluster")
     func well() {
         let findings = Diagnosis(cluster: Self.healthy).findings
         #expect(
@@ -142,35 +142,35 @@ struct DiagnosisTests {
     }
 
     @Test(
-        "a fault is found by its check alone, on its member, with what mends it", arguments: faults)
+        "each fault fails only its own check, and names its member and remedy", arguments: faults)
     func fault(_ fault: Fault) {
         var cluster = Self.healthy
         fault.make(&cluster.members[1])
         let found = wrong(cluster)
         #expect(found.map(\.check) == [fault.check], "\(found)")
-        // Space and alarms without a member are everybody's.
+        // Space and cluster-wide alarms name no member.
         let isCommon = [.space, .alarms].contains(fault.check)
         #expect(found.first?.member == (isCommon ? "" : "n2"))
         #expect(found.first?.remedies.contains { $0.command.contains(fault.command) } == true)
         #expect(found.flatMap(\.remedies).allSatisfy { $0.host == nil || $0.host == "10.0.0.2" })
-        // Mended, it is as before.
+        // Removing the fault clears the finding.
         cluster.members[1] = Self.healthy.members[1]
         #expect(wrong(cluster).isEmpty)
     }
 
-    @Test("without a majority, or a leader, or anybody")
+    @Test("a lost quorum, a missing leader and an unreachable cluster fail the quorum check")
     func quorum() {
         var cluster = Self.healthy
         for index in 1...2 { cluster.members[index].answer = nil }
         cluster.members[0].answer?.status.leader = 0
-        cluster.members[0].answer?.readFailure = "it knows no leader"
+        cluster.members[0].answer?.readFailure = "it has no leader"
         #expect(wrong(cluster).map(\.check) == [.quorum, .members, .members])
-        #expect(wrong(cluster)[0].text.contains("1 of 3 voters answer, and 2 are needed"))
+        #expect(wrong(cluster)[0].text.contains("1 of 3 voters respond, but the quorum is 2"))
 
         cluster = Self.healthy
         for index in 0...2 {
             cluster.members[index].answer?.status.leader = 0
-            cluster.members[index].answer?.readFailure = "it knows no leader"
+            cluster.members[index].answer?.readFailure = "it has no leader"
         }
         #expect(wrong(cluster).map(\.check) == [.quorum])
 
@@ -179,11 +179,11 @@ struct DiagnosisTests {
         #expect(wrong(cluster)[0].remedies == [Remedy(Diagnosis.startCommand, on: "10.0.0.9")])
     }
 
-    @Test("a member that is cut off is no spare")
+    @Test("a partitioned member does not count toward fault tolerance")
     func spare() {
         var cluster = Self.healthy
-        cluster.members[2].answer?.readFailure = "it knows no leader"
-        #expect(Diagnosis(cluster: cluster).findings[0].text.contains("none of these may fail"))
+        cluster.members[2].answer?.readFailure = "it has no leader"
+        #expect(Diagnosis(cluster: cluster).findings[0].text.contains("tolerates no more failures"))
     }
 
     /// The members at these positions of `healthy`, as a cluster of their own.
@@ -228,7 +228,7 @@ struct DiagnosisTests {
         #expect(wrong(cluster).map { $0.text.hasPrefix("is superseded") } == [true, true, true])
     }
 
-    @Test("what etcd and members of the first release don't tell is unknown, and no fault")
+    @Test("data that etcd and the first release do not report is unknown, not a failure")
     func silent() {
         var cluster = Self.healthy
         for index in cluster.members.indices {
@@ -243,21 +243,21 @@ struct DiagnosisTests {
                 == [.alarms, .disks, .clocks, .versions, .files, .users, .memory])
     }
 
-    @Test("a slow way isn't taken for a wrong clock, and the way's length for none")
+    @Test("network latency is not mistaken for clock skew")
     func clocks() {
         let far = ClockReading(told: 14_000_000, asked: 10_000_000, took: .seconds(4))
         #expect(far.leadMicroseconds == 2_000_000 && far.errorMicroseconds == 2_000_000)
         var cluster = Self.healthy
         cluster.members[1].answer?.clock = far
         #expect(wrong(cluster).isEmpty)
-        // Two members that differ: this machine's clock decides.
+        // With two members that disagree, the local clock decides.
         cluster = Self.healthy
         cluster.members.removeLast()
         cluster.members[0].answer?.clock?.leadMicroseconds = -5_000_000
         #expect(wrong(cluster).map(\.member) == ["n1"])
     }
 
-    @Test("a slow leader may hand over to a member whose disk is well")
+    @Test("the remedy for a slow leader is a transfer to a member with a healthy disk")
     func slowLeader() {
         var cluster = Self.healthy
         cluster.members[0].answer?.report.syncMicroseconds = 2_000_000
@@ -266,7 +266,9 @@ struct DiagnosisTests {
         #expect(wrong(cluster)[0].remedies[0].command == "kvctl move-leader 3")
     }
 
-    @Test("a stalled disk is not blamed on the network, and no minority is told to replace it")
+    @Test(
+        "a stalled disk is not blamed on the network, and replacing it is suggested only with a quorum"
+    )
     func stalledDisk() {
         var cluster = Self.healthy
         cluster.members[1].answer?.report.isDiskStalled = true

@@ -47,7 +47,7 @@ struct FileTests {
         #expect(try manager.attributesOfItem(atPath: path)[.posixPermissions] as? Int == expected)
     }
 
-    @Test("a file is whole or isn't there, whenever the program ends")
+    @Test("a file appears only when it is complete")
     func wholeFiles() throws {
         let manager = FileManager.default
         let folder = manager.temporaryDirectory.appendingPathComponent("whole-\(UUID().uuidString)")
@@ -58,7 +58,7 @@ struct FileTests {
             let before = try manager.contentsOfDirectory(atPath: folder.path)
             let file = try AtomicFile(path)
             try file.write(bytes(content))
-            // What would be left if it were killed now.
+            // A kill at this point would leave no new file.
             #expect(try manager.contentsOfDirectory(atPath: folder.path) == before)
             try file.commit(isSynced: true)
             #expect(try manager.contentsOfDirectory(atPath: folder.path) == ["state"])
@@ -75,12 +75,12 @@ struct FolderPathTests {
     }
 
     @Test(
-        "a key's parts are names of files; only what no file can be called gets another",
+        "key segments become file names, and only invalid names are escaped",
         arguments: [
             ("a/..b/c", "a/..b/c"), ("100%", "100%"), ("a%2Fb", "a%2Fb"), ("cache/", "cache/%"),
             ("/a//b", "%/a/%/b"), ("", "%"), ("../x", "%2E%2E/x"), ("a/.", "a/%2E"),
             ("a\0b", "%x610062"),
-            // Names that would be taken for one of these.
+            // Names that look like escapes.
             ("%", "%%"), ("%2E", "%%2E"), ("%%2E", "%%%2E"), ("%value", "%%value"),
         ])
     func names(key: String, expected: String) {
@@ -88,7 +88,7 @@ struct FolderPathTests {
         #expect(FolderPath.meaning(ofPath: Array(expected.utf8)) == .key(Array(key.utf8)))
     }
 
-    @Test("every key comes back from its path, and no name is too long or leads elsewhere")
+    @Test("every key round-trips through a path whose components are valid file names")
     func reversible() {
         var generator = SystemRandomNumberGenerator()
         let pieces = ["%", "/", ".", "2E", "value", "\0", "x61", "ä", "\u{ff}", "n"]
@@ -108,14 +108,14 @@ struct FolderPathTests {
         }
     }
 
-    @Test("the value of a key with others below it is a file in their folder")
+    @Test("the value of a key with children is stored in its directory's %value file")
     func ownValue() {
         #expect(FolderPath.meaning(ofPath: Array("db/%value".utf8)) == .key(Array("db".utf8)))
         #expect(FolderPath.meaning(ofPath: Array("%value".utf8)) == .folder)
     }
 
     @Test(
-        "a prefix that ends like a name is a folder, another is taken as it is",
+        "a prefix that ends in a letter or digit gets a slash, and any other is unchanged",
         arguments: [
             ("config", "config/a"), ("config/", "config/a"), ("web-", "web-a"), ("/", "/a"),
             ("", "a"), ("/täst", "/täst/a"),
@@ -125,7 +125,7 @@ struct FolderPathTests {
             FolderPrefix(Array(text.utf8)).key(ofPath: Array("a".utf8)) == Array(key.utf8))
     }
 
-    @Test("the folder itself is a key where there can be one")
+    @Test("the root's %value file maps to the prefix's own key, unless that would be empty")
     func folderKey() {
         let own = Array("%value".utf8)
         #expect(FolderPrefix(Array("config".utf8)).key(ofPath: own) == Array("config".utf8))

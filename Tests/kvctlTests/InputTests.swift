@@ -5,9 +5,9 @@ import Testing
 
 @testable import kvctl
 
-@Suite("What people type")
+@Suite("Command-line arguments")
 struct InputTests {
-    @Test("lease ids are hexadecimal and printed with sixteen digits")
+    @Test("lease IDs are hexadecimal and printed with sixteen digits")
     func leases() {
         #expect(LeaseText(argument: "694d81ad3b1ae205")?.id == 0x694d_81ad_3b1a_e205)
         #expect(LeaseText(argument: "0x1f")?.description == "000000000000001f")
@@ -15,7 +15,7 @@ struct InputTests {
         #expect(LeaseText(argument: "xyz") == nil && LeaseText(argument: "") == nil)
     }
 
-    @Test("global flags may stand before the command, and after --flag=true nothing remains")
+    @Test("global flags can precede the command, and boolean flags accept =true and =false")
     func rewriting() {
         #expect(
             ArgumentRewriting.rewrite([
@@ -24,25 +24,25 @@ struct InputTests {
             ]) == ["get", "k", "--prefix", "--endpoints", "a:1", "-w", "json", "--hex"])
     }
 
-    @Test("a value that ends like a flag's stays whole")
+    @Test("a value that ends in =true or =false is not rewritten")
     func rewritingValues() {
         let arguments = ["lease", "run", "--put=ready=true", "--put=off=false"]
         #expect(ArgumentRewriting.rewrite(arguments) == arguments)
     }
 
-    @Test("what would delete everything, or wipe a value, has to be said")
+    @Test("deleting all keys requires an explicit empty prefix")
     func missing() throws {
         for arguments in [["--prefix"], ["--from-key"], []] {
             let error = #expect(throws: (any Error).self) { try DeleteCommand.parse(arguments) }
             #expect(error.map { DeleteCommand.message(for: $0) }?.contains("key") == true)
         }
         #expect(try DeleteCommand.parse(["", "--prefix"]).request.key == .init([0]))
-        // Reading everything harms nobody.
+        // Reading all keys is harmless, so it needs no explicit prefix.
         #expect(try GetCommand.parse(["--prefix"]).request.key == .init([0]))
         #expect(throws: CommandFailure.self) { try TxnText.operation("del --prefix") }
     }
 
-    @Test("bytes that are no UTF-8 come through arguments as they are")
+    @Test("arguments that are not UTF-8 keep their bytes")
     func bytes() throws {
         let word = String(rawBytes: [0x63, 0xe9])
         #expect(
@@ -53,7 +53,7 @@ struct InputTests {
         #expect(try GetCommand.parse([word, "--prefix"]).request.rangeEnd == .init([0x63, 0xea]))
     }
 
-    @Test("what stands behind -- is left alone")
+    @Test("arguments after -- are not rewritten")
     func rewritingTail() {
         let tail = ["--", "echo", "--x=true", "-wjson"]
         #expect(
@@ -61,7 +61,7 @@ struct InputTests {
                 == ["watch", "k", "--dial-timeout=1s"] + tail)
     }
 
-    @Test("endpoints come from the flag, else from the environment, else are the local one")
+    @Test("endpoints come from the flag, then the environment, then the local default")
     func endpoints() throws {
         let flags = try ConnectionOptions.parse(["--endpoints", "a:1,b:2"])
         #expect(try flags.endpointList(UsualSettings { _ in "c:3" }).map(\.host) == ["a", "b"])
@@ -73,7 +73,7 @@ struct InputTests {
         #expect(try none.endpointList(UsualSettings { _ in nil }).map(\.port) == [2_379])
     }
 
-    @Test("TLS is set by flags, else by variables, each setting by itself")
+    @Test("each TLS setting comes from its flag, or else from its variable")
     func tls() throws {
         let variables = [
             "ETCDCTL_CACERT": "a", "ETCDCTL_CERT": "b", "MARTLET_CERT": "c", "ETCDCTL_KEY": "d",
@@ -123,7 +123,7 @@ struct InputTests {
     }
 
     @Test(
-        "contradictions are refused",
+        "conflicting flags are rejected",
         arguments: [
             ["a", "--prefix", "--from-key"], ["a", "b", "--prefix"], [],
             ["a", "--keys-only", "--print-value-only"],
@@ -132,7 +132,7 @@ struct InputTests {
         #expect(throws: (any Error).self) { try GetCommand.parse(arguments) }
     }
 
-    @Test("what an import puts under a lease is split at the first equals sign")
+    @Test("a KEY=VALUE argument is split at the first equals sign")
     func pairs() {
         #expect(KeyValueText(argument: "a=b=c")?.value == Array("b=c".utf8))
         #expect(KeyValueText(argument: "a=")?.value == [])

@@ -5,8 +5,8 @@ import Testing
 
 @testable import kvctl
 
-@Suite("Files that kvctl watch keeps in step") struct KeptFileTests {
-    /// The content for these keys, and what is said of others.
+@Suite("Files written by kvctl watch") struct KeptFileTests {
+    /// The file's content for these keys, and the warnings.
     private func content(
         _ pairs: [(String, String)], _ format: KeptFile.Format, prefix: String = "cfg",
         expansion: KeptFile.Expansion? = nil
@@ -25,7 +25,7 @@ import Testing
         return (try String(contentsOfFile: path, encoding: .utf8), try file.content().complaints)
     }
 
-    @Test("a shell reads what was stored, whatever it is")
+    @Test("a shell reads back every stored value unchanged")
     func shell() throws {
         let values = [
             "plain/x:1,2", "", "two words", "it's", "$HOME `id` \\ \"", "'$HOME' `id` \\n \\\\ \"",
@@ -46,7 +46,7 @@ import Testing
         #expect(read == Data(values.flatMap { Array($0.utf8) + [0] }))
     }
 
-    @Test("variables have the names that people expect, each once")
+    @Test("keys become uppercase variable names, and a duplicate name is omitted")
     func names() throws {
         let (text, complaints) = try content(
             [
@@ -56,8 +56,8 @@ import Testing
         #expect(text == "CFG=8\n_2ND=7\nDB_MAX_SIZE=5\n")
         #expect(
             complaints == [
-                "cfg/db_max.size is left out, because cfg/db/max-size is DB_MAX_SIZE already",
-                "cfg/zero is left out, because no variable holds a zero byte",
+                "cfg/db_max.size is omitted, because cfg/db/max-size already maps to DB_MAX_SIZE",
+                "cfg/zero is omitted, because a variable cannot hold a zero byte",
             ])
     }
 
@@ -119,7 +119,7 @@ import Testing
         #expect(try content([pairs[1]], .variables, prefix: "cfg-").complaints == [])
     }
 
-    @Test("JSON has a text for each key")
+    @Test("the JSON file has a string for each key")
     func json() throws {
         let values = ["a/b": "\"x\"\n</script>", "é": "", "c": "8080"]
         let text = try content(values.map { ("cfg/" + $0, $1) }, .json).text

@@ -4,7 +4,7 @@ import Testing
 
 @testable import kvctl
 
-@Suite("Who somebody says they are") struct LoginOptionsTests {
+@Suite("Credential flags") struct LoginOptionsTests {
     private func user(
         _ arguments: [String], _ variables: [String: String] = [:]
     ) throws -> KVClientUser? {
@@ -13,7 +13,7 @@ import Testing
             ask: { _ throws(CommandFailure) in throw .usage("there is no terminal") })
     }
 
-    @Test("flags win over variables, and a password of its own leaves the name whole")
+    @Test("flags override variables, and with a separate password a colon belongs to the name")
     func sources() throws {
         #expect(try user([]) == nil)
         #expect(try user(["--user", "a:b:c"]) == KVClientUser(name: "a", password: "b:c"))
@@ -29,7 +29,7 @@ import Testing
                 == KVClientUser(name: "m", password: "n"))
     }
 
-    @Test("what is missing is named with its remedy, and the password is printed nowhere")
+    @Test("a missing user or password is reported with a remedy, and passwords are never printed")
     func missing() throws {
         let silent = #expect(throws: KVClientError.self) { try user(["--user", "a"]) }
         #expect(silent?.description.contains("ETCDCTL_PASSWORD") == true)

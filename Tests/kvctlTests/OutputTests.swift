@@ -5,7 +5,7 @@ import Testing
 
 @testable import kvctl
 
-@Suite("What is printed")
+@Suite("Output formats")
 struct OutputTests {
     private func kv(_ key: String, _ value: String) -> Etcd.KeyValue {
         var kv = Etcd.KeyValue()
@@ -32,7 +32,7 @@ struct OutputTests {
         return response
     }
 
-    @Test("a pair is its key and its value, each on a line, or as hexadecimal escapes")
+    @Test("simple output prints the key and value on separate lines, optionally in hexadecimal")
     func simple() {
         #expect(text(printer(.simple).get(response)) == "a\nc\n")
         #expect(text(printer(.simple).get(response, content: .values)) == "c\n")
@@ -50,7 +50,7 @@ struct OutputTests {
                 + "\n")
     }
 
-    @Test("binary values pass unchanged in the simple form and can't break a table")
+    @Test("binary values are unchanged in simple output and escaped in a table")
     func binary() {
         var response = response
         response.kvs[0].value = .init([0, 0x0a, 0xff])
@@ -58,7 +58,7 @@ struct OutputTests {
         #expect(text(printer(.table).get(response)).contains(#"\x00\x0a\xff"#))
     }
 
-    @Test("lease texts are etcdctl's")
+    @Test("lease output matches etcdctl")
     func leases() {
         var granted = Etcd.LeaseGrantResponse()
         granted.id = 0x694d
@@ -94,7 +94,7 @@ struct OutputTests {
     }
 
     @Test(
-        "sizes and times look as Go prints them",
+        "sizes and durations are formatted as in etcdctl",
         arguments: [
             (Int64(9), "9 B"), (196, "196 B"), (1_500, "1.5 kB"), (20_480, "20 kB"),
             (109_696, "110 kB"), (2_147_483_648, "2.1 GB"),
@@ -105,7 +105,7 @@ struct OutputTests {
         #expect(Printer.goText(.seconds(2)) == "2s")
     }
 
-    @Test("a tree is drawn with its folders, and keys that are folders as well appear once each")
+    @Test("the tree lists a name that is both a key and a directory once as each")
     func tree() {
         var forest = KeyForest()
         for key in ["a", "a-b", "a/b", "a/c/d", "a/c/e", "e"] { forest.add(key.utf8) }
@@ -123,7 +123,7 @@ struct OutputTests {
                 + #"{"name":"c/","children":[{"name":"d"},{"name":"e"}]}]},{"name":"e"}]"#)
     }
 
-    @Test("text with line breaks is text in a table, and one line elsewhere")
+    @Test("a multi-line value spans lines in a table, and is escaped to one line elsewhere")
     func lineBreaks() {
         var response = response
         response.kvs[0].value = .init("one\r\ntwo\u{1b}\n".utf8)
@@ -134,7 +134,7 @@ struct OutputTests {
         #expect(printer(.simple).cell(.init("a\tb\n".utf8)) == #"a\tb\n"#)
     }
 
-    @Test("a difference shows the lines that went and came, in their places")
+    @Test("a diff lists removed and added lines in order")
     func difference() {
         #expect(
             LineDifference.between(["a", "b", "c", "d"], ["a", "x", "c", "e", "d"])
@@ -143,7 +143,7 @@ struct OutputTests {
         #expect(LineDifference.between([], ["a"]) == [.added("a")])
     }
 
-    @Test("a folder's list has each folder below once, and reading goes on behind it")
+    @Test("a listing names each subdirectory once, and skips past its keys")
     func lister() {
         var lister = FolderLister(prefix: Array("p/".utf8))
         let keys = ["p/a", "p/d/1", "p/d/2", "p/e/"].map { Array($0.utf8) }

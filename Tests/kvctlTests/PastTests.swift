@@ -22,10 +22,10 @@ private func change(
     return change
 }
 
-@Suite("What a key was")
+@Suite("Past values from the change history")
 struct PastValueTests {
-    /// Written by a program at 10 and 20, by people at 30 and 50, by a program at 40, deleted at 60 and made anew
-    /// at 70 by people, changed by a program at 80.
+    /// The key's timeline: automatic writes at 10, 20, 40 and 80, manual writes at 30 and 50, a
+    /// manual deletion at 60 and a manual re-creation at 70.
     private let program = pair("program", 20, created: 10, version: 2)
     private let first = pair("first", 30, created: 10, version: 3)
     private let second = pair("second", 50, created: 10, version: 5)
@@ -39,7 +39,7 @@ struct PastValueTests {
     }
 
     @Test(
-        "what is kept tells it, and says where it doesn't",
+        "the change history gives the value at each revision, or reports it as unknown",
         arguments: [
             (15, nil), (20, "program"), (29, "program"), (30, "first"), (39, "first"),
             (40, "between"),
@@ -57,29 +57,29 @@ struct PastValueTests {
         #expect(found == expected)
     }
 
-    @Test("keys that nobody knows the past of stay unknown")
+    @Test("a value that the change history cannot determine is unknown")
     func unknown() {
         let present = pair("now", 80, created: 10, version: 9)
         #expect(PastValue(at: 50, [], present: present) == .unknown)
         #expect(PastValue(at: 80, [], present: present) == .value(present))
-        // A program deleted it, and nobody knows when.
+        // An automatic change deleted the key at an unknown revision.
         #expect(PastValue(at: 40, [change(first, after: 20)], present: nil) == .unknown)
-        // Programs may have made it more than once since somebody deleted it.
+        // The key may have been recreated several times since the manual deletion.
         let deletion = change(pair("", 30, created: 0, version: 0), after: 20)
         let anew = pair("now", 50, created: 50, version: 1)
         #expect(PastValue(at: 40, [deletion], present: anew) == .unknown)
-        // There was nothing before people made it.
+        // The key did not exist before its manual creation.
         let made = change(pair("x", 30, created: 30, version: 1), after: 0)
         #expect(PastValue(at: 29, [made], present: nil) == .absent)
-        // What it replaced was kept, and isn't any more.
+        // The replaced value has been evicted from the change history.
         let rest = change(pair("x", 50, created: 10, version: 3), after: 30)
         #expect(PastValue(at: 40, [rest], present: nil) == .unknown)
     }
 }
 
-@Suite("Moments as people say them")
+@Suite("Point-in-time arguments")
 struct PointInTimeTests {
-    @Test("revisions, times and how long ago")
+    @Test("revisions, times and durations before now are parsed")
     func texts() throws {
         let now = try #require(TimeText.parse("2026-12-24 18:00:00", now: 0))
         func time(_ text: String) -> UInt64? { TimeText.parse(text, now: now) }
@@ -89,7 +89,9 @@ struct PointInTimeTests {
         #expect(PointInTime("2d", now: now) == .time(now - 172_800_000))
         #expect(PointInTime("17:59", now: now) == .time(now - 60_000))
         #expect(PointInTime("17:59:30", now: now) == .time(now - 30_000))
-        #expect(PointInTime("18:01", now: now) == .time(now - 86_340_000), "that was yesterday")
+        #expect(
+            PointInTime("18:01", now: now) == .time(now - 86_340_000),
+            "a later time of day means yesterday")
         #expect(PointInTime("2026-12-24T18:00", now: now) == .time(now))
         #expect(time("2026-12-24T18:00:00Z") == 1_798_135_200_000)
         #expect(time("2026-12-24 19:00:00+01:00") == 1_798_135_200_000)

@@ -17,7 +17,7 @@ struct PrefixSizesTests {
         "\(String(decoding: entry.name, as: UTF8.self)) \(entry.byteCount) \(entry.keyCount)"
     }
 
-    @Test("the deepest ones that say where the bytes are, and what they leave")
+    @Test("the deepest large prefixes are listed, with the remainder")
     func largest() {
         var keys = (0..<100).map { ("/app/logs/\($0)", Int64(60)) }
         keys += (0..<1_000).map { ("/services/web/\($0)/state", Int64(2)) }
@@ -28,13 +28,13 @@ struct PrefixSizesTests {
                 "/app/logs/ 6000 100", "/app/image 3500 1", "/services/web/ 2000 1000",
             ])
         #expect(text(rest) == " 500 3")
-        // Fewer are asked for: the others are left to the rest.
+        // With a lower limit, the other prefixes join the remainder.
         let few = sizes(keys).largest(1)
         #expect(few.entries.map(text) == ["/app/logs/ 6000 100"])
         #expect(few.rest.byteCount == 6_000)
     }
 
-    @Test("a folder that holds much beside a large one in it comes with both")
+    @Test("a directory and its subdirectory are both listed if each holds much data of its own")
     func nested() {
         var keys = (0..<100).map { ("a/b/\($0)", Int64(10)) }
         keys += (0..<100).map { ("a/\($0)", Int64(10)) }
@@ -43,14 +43,14 @@ struct PrefixSizesTests {
         #expect(rest.byteCount == 0 && rest.keyCount == 0)
     }
 
-    @Test("nothing stands out, or there is nothing")
+    @Test("no prefix is listed for evenly spread keys or an empty store")
     func flat() {
         let even = sizes((0..<10_000).map { ("key\($0)", 5) }).largest(10)
         #expect(even.entries.isEmpty && even.rest.byteCount == 50_000)
         #expect(sizes([]).largest(10).rest.keyCount == 0)
     }
 
-    @Test("little is remembered, however many folders there are")
+    @Test("memory stays bounded for any number of directories")
     func bounded() {
         var sizes = PrefixSizes(prefix: [])
         for number in 100_000..<200_000 {

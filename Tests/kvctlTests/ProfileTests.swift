@@ -18,7 +18,7 @@ import Testing
         UsualSettings(environment: { variables[$0] }, profile: try profile(text))
     }
 
-    @Test("lines are read as people write them")
+    @Test("a profile accepts YAML-style, shell-style and flag-style lines")
     func lines() throws {
         let profile = try profile(
             """
@@ -40,20 +40,20 @@ import Testing
         #expect(profile["user"]?.source == "/home/a/p.conf:8: user")
     }
 
-    @Test("a mistake is named with its line")
+    @Test("an invalid profile line is reported with its number")
     func mistakes() {
         for (text, part) in [
-            ("endpoint: a:1", "p.conf:1: there is no setting endpoint; is it endpoints?"),
-            ("\nhello", "p.conf:2: \"hello\" isn't of the form NAME: VALUE"),
-            ("user: a\nuser: b", "p.conf:2: user stands there twice"),
-            ("colour: red", "a profile has endpoints, cacert"),
+            ("endpoint: a:1", "p.conf:1: unknown setting endpoint; did you mean endpoints?"),
+            ("\nhello", "p.conf:2: \"hello\" is not of the form NAME: VALUE"),
+            ("user: a\nuser: b", "p.conf:2: user is set twice"),
+            ("colour: red", "valid settings are endpoints, cacert"),
         ] {
             let failure = #expect(throws: CommandFailure.self) { try profile(text) }
             #expect(failure?.text.contains(part) == true, "\(failure?.text ?? "")")
         }
     }
 
-    @Test("flags win over variables, and variables over the profile")
+    @Test("flags override variables, and variables override the profile")
     func order() throws {
         let text = "endpoints: p:1\nuser: bob\npassword: bobs"
         let none = try ConnectionOptions.parse([])
@@ -66,7 +66,7 @@ import Testing
             try none.login.identity(settings(text)) == KVClientUser(name: "bob", password: "bobs"))
     }
 
-    @Test("the profile's password is shown for no other user")
+    @Test("a profile's password is never sent for another user")
     func foreignPassword() throws {
         let text = "user: bob\npassword: bobs"
         let variables = ["ETCDCTL_USER": "carol:hers"]
@@ -78,7 +78,7 @@ import Testing
         #expect(alice == KVClientUser(name: "alice", password: "typed"))
     }
 
-    @Test("the file is found by name, and one with a password is for its owner alone")
+    @Test("a profile is found by name, and one with a password must be private")
     func files() throws {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("profiles-\(UUID().uuidString)")
@@ -95,7 +95,7 @@ import Testing
         #expect(try load("work")?["endpoints"]?.text == "a:1")
         #expect(try load(martlet + "/work.conf") != nil)
         let missing = #expect(throws: KVClientError.self) { try load("home") }
-        #expect(missing?.description.contains("there is work") == true)
+        #expect(missing?.description.contains("available profiles: work") == true)
 
         let usual = martlet + "/default.conf"
         try FileIO.write(Array("user: a:b".utf8), to: usual)

@@ -3,9 +3,9 @@ import Testing
 
 @testable import kvctl
 
-/// What the first release took on its command line is in people's scripts and has to be taken for
-/// ever. Lines are added here with each release, and none is changed.
-@Suite("Command lines that were released")
+/// Scripts use the released command lines, so they must keep parsing. Each release adds lines, and
+/// none is ever changed.
+@Suite("Released command lines")
 struct ReleasedCommandLineTests {
     static let lines = [
         "get a", "get a b", "get a --prefix", "get --prefix", "get --from-key",
@@ -29,16 +29,17 @@ struct ReleasedCommandLineTests {
         "import folder --prefix a/ --dry-run", "export a/ folder",
         "endpoint health --wait 5s --cluster", "endpoint status --cluster -w table", "member list",
         "compaction 5 --physical", "compact 5", "snapshot save f", "snapshot status f", "version",
+        "confirm 1f --take-back", "rollout start a --from d --to 10% --go-on", "lock a --ttl 5",
     ]
 
-    @Test("are still understood", arguments: lines)
+    @Test("every released command line still parses", arguments: lines)
     func parse(line: String) throws {
         let arguments = line.split(separator: " ").map(String.init)
         let command = try KVCtl.parseAsRoot(ArgumentRewriting.rewrite(arguments))
         #expect(!(command is KVCtl))
     }
 
-    @Test("others are not")
+    @Test("an unknown flag is rejected")
     func refuse() {
         #expect(throws: (any Error).self) { try KVCtl.parseAsRoot(["get", "a", "--such-flag"]) }
     }

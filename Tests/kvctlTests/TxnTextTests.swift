@@ -15,7 +15,7 @@ struct TxnTextTests {
         return reader.request
     }
 
-    @Test("conditions, then the one branch, then the other, parted by empty lines")
+    @Test("empty lines separate the comparisons, the success branch and the failure branch")
     func whole() throws {
         let request = try parse(
             """
@@ -39,7 +39,7 @@ struct TxnTextTests {
     }
 
     @Test(
-        "every target has the names etcdctl gives it",
+        "every comparison target accepts etcdctl's names",
         arguments: [
             ("ver", Etcd.Compare.CompareTarget.version), ("version", .version), ("c", .create),
             ("create", .create), ("m", .mod), ("mod", .mod), ("lease", .lease),
@@ -49,7 +49,7 @@ struct TxnTextTests {
     }
 
     @Test(
-        "what makes no sense is a usage error",
+        "a malformed comparison is a usage error",
         arguments: [
             "mod(a) > \"0\"", "mod(\"a\") ~ \"0\"", "mod(\"a\") > 0", "mod(\"a\") > \"x\"",
             "size(\"a\") > \"0\"", "nothing", "mod(\"a\" > \"0\"", "mod(\"a\") > \"0\" more",
@@ -60,7 +60,7 @@ struct TxnTextTests {
     }
 
     @Test(
-        "operations that make no sense are usage errors",
+        "a malformed operation is a usage error",
         arguments: ["put a", "frob a", "get", "put a \"b", "get a --nope", #"put a "\q""#])
     func malformedOperation(line: String) {
         #expect(throws: CommandFailure.self) { try TxnText.operation(line) }
@@ -76,7 +76,7 @@ struct TxnTextTests {
     }
 
     @Test(
-        "a text means the same however it was saved",
+        "input parses the same in UTF-8 and UTF-16, with any line ending",
         arguments: [
             Array(saved.utf8), [0xef, 0xbb, 0xbf] + Array(saved.utf8),
             Array(saved.replacing("\n", with: "\r\n").utf8),
@@ -86,7 +86,7 @@ struct TxnTextTests {
             utf16(saved, isLittleEndian: true),
         ])
     func encodings(bytes: [UInt8]) throws {
-        // However it arrives, too: at once, or byte by byte.
+        // The result must not depend on how the input is chunked.
         for step in [bytes.count, 1] {
             var position = 0
             var lines = TextLines { () throws(CommandFailure) in
@@ -100,7 +100,7 @@ struct TxnTextTests {
         }
     }
 
-    @Test("Go's escapes are understood in double quotes and left alone in single ones")
+    @Test("Go's escapes apply in double quotes but not in single quotes")
     func escapes() throws {
         let put = try TxnText.operation(#"put "\x00\377\u00e4" '\n'"#).requestPut
         #expect(Array(put.value) == Array(#"\n"#.utf8))

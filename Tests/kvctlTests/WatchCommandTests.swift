@@ -21,7 +21,7 @@ struct WatchCommandTests {
         return event
     }
 
-    @Test("every revision is a run of its own, in order")
+    @Test("each revision gets its own run, in order")
     func perRevision() {
         var pending = PendingChanges()
         pending.add([event("a", 5), event("b", 5), event("a", 6)])
@@ -30,7 +30,7 @@ struct WatchCommandTests {
         #expect(pending.next(merging: false) == nil)
     }
 
-    @Test("a debounced run gets all that waits, under the last revision")
+    @Test("a debounced run receives all pending events, with the last revision")
     func merged() {
         var pending = PendingChanges()
         pending.add([event("a", 5)])
@@ -40,7 +40,7 @@ struct WatchCommandTests {
         #expect(pending.isEmpty)
     }
 
-    @Test("the events of a failed run come again with the next change, not before")
+    @Test("the events of a failed run are redelivered with the next change, not before")
     func failedRun() {
         var pending = PendingChanges()
         pending.add([event("a", 5)])
@@ -50,14 +50,14 @@ struct WatchCommandTests {
         #expect(pending.next(merging: false)?.events == [event("a", 5), event("b", 6)])
     }
 
-    @Test("the present state is a run even if it is empty")
+    @Test("the initial state triggers a run even if it is empty")
     func emptyState() {
         var pending = PendingChanges()
         pending.add(state: ChangeBatch(events: [], revision: 4))
         #expect(pending.next(merging: false) == ChangeBatch(events: [], revision: 4))
     }
 
-    @Test("waiting changes are bounded, and so are the events kept of failed runs")
+    @Test("pending batches and the events of failed runs are bounded")
     func bounded() {
         var pending = PendingChanges()
         for revision in 1...Int64(PendingChanges.maximumBatches) {
@@ -73,7 +73,7 @@ struct WatchCommandTests {
             failing.next(merging: false)?.events.count == PendingChanges.maximumFailedEvents + 1)
     }
 
-    @Test("after compacted history, what changed and what vanished is told, the rest not")
+    @Test("a read after compaction reports only changed and deleted keys")
     func reread() {
         var tracker = KeyTracker()
         _ = tracker.replace(with: [event("a", 2).kv, event("b", 3).kv], revision: 3)
@@ -85,7 +85,7 @@ struct WatchCommandTests {
                 .events.isEmpty)
     }
 
-    @Test("of a cluster that was made anew everything is told, however familiar its revisions")
+    @Test("after a cluster rebuild every key is reported, even at an unchanged revision")
     func distrust() {
         var tracker = KeyTracker()
         _ = tracker.replace(with: [event("a", 2).kv, event("b", 3).kv], revision: 3)
@@ -94,7 +94,7 @@ struct WatchCommandTests {
         #expect(batch.events == [event("a", 2, value: "new"), deletion("b", 2)])
     }
 
-    @Test("the environment has the last event, without what no variable can hold")
+    @Test("the environment has the last event, without values that a variable cannot hold")
     func environment() {
         let batch = ChangeBatch(events: [event("a", 5), event("b", 5, value: "x\n")], revision: 5)
         let variables = WatchEnvironment.variables(batch)
@@ -107,7 +107,7 @@ struct WatchCommandTests {
         }
     }
 
-    @Test("a terminal's signal goes on only to a command that wasn't there when it came")
+    @Test("a terminal's signal is forwarded only to a command that started after it")
     func earlySignal() async throws {
         func end(after signal: CaughtSignals.Arrival) async throws -> Int32 {
             let current = CurrentChild()
@@ -128,7 +128,7 @@ struct WatchCommandTests {
         #expect(try await end(after: late) == 128 + SIGTERM)
     }
 
-    @Test("a command gets its input and variables, and its exit code comes back")
+    @Test("a command receives its input and variables, and its exit code is returned")
     func child() async throws {
         let child = try ChildProcess.start(
             ["sh", "-c", #"read x; test "$x$KVCTL_TEST" = inputset && exit 7"#],

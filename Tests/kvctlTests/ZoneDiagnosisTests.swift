@@ -4,9 +4,10 @@ import Testing
 
 @testable import kvctl
 
-@Suite("What doctor concludes about zones")
+@Suite("Doctor's zone checks")
 struct ZoneDiagnosisTests {
-    /// n1 leads. The member at position `far` is 50 ms from the others, which are 2 ms apart.
+    /// n1 is the leader. The member at position `far` is 50 ms from the others, which are 2 ms
+    /// apart.
     private func cluster(_ zones: [String?], far: Int) -> ClusterState {
         var cluster = DiagnosisTests.healthy
         for own in 0..<3 {
@@ -25,7 +26,7 @@ struct ZoneDiagnosisTests {
         Diagnosis(cluster: cluster).findings.filter { $0.check == .zones && $0.verdict == verdict }
     }
 
-    @Test("three zones with the leader in the city are fine")
+    @Test("three zones pass if the leader is close to a majority")
     func fine() {
         let cluster = cluster(["a", "b", "far"], far: 2)
         #expect(findings(cluster, .wrong).isEmpty)
@@ -44,7 +45,7 @@ struct ZoneDiagnosisTests {
                 == ["losing zone a loses the quorum: it has 2 of 3 voters, and 2 are needed"])
     }
 
-    @Test("a learner's zone does not count")
+    @Test("a learner's zone does not count toward the quorum")
     func learner() {
         var cluster = cluster(["a", "b", "far"], far: 2)
         cluster.members[2].member.isLearner = true
@@ -52,7 +53,7 @@ struct ZoneDiagnosisTests {
     }
 
     @Test(
-        "a far leader is found with or without zones",
+        "a distant leader is reported with or without zones",
         arguments: [["far", "a", "b"], [nil, nil, nil]])
     func farLeader(zones: [String?]) {
         let found = findings(cluster(zones, far: 0), .wrong)

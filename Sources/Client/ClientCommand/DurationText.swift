@@ -10,6 +10,11 @@ package struct DurationText: ExpressibleByArgument, Equatable, CustomStringConve
 
     package var defaultValueDescription: String { description }
 
+    /// The duration in seconds, rounded up.
+    package var wholeSeconds: Int64 {
+        duration.components.seconds + (duration.components.attoseconds > 0 ? 1 : 0)
+    }
+
     /// Creates a default value from whole seconds.
     package init(_ duration: Duration) {
         self.duration = duration

@@ -41,7 +41,8 @@ extension KVClient {
                     return try decode(answer, from: index)
                 } catch {
                     switch error {
-                    case .ends(let cause): throw cause
+                    case .ends(let cause):
+                        throw explain(cause, needs: RequiredPermissions.describe(method, request))
                     case .noConnection(let cause): lastError = cause
                     case .repeats(let cause):
                         configuration.logger?.debug(

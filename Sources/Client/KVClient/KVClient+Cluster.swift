@@ -152,10 +152,14 @@ extension KVClient {
     ) async throws -> Int {
         let connection = try await pool.connection(endpoint)
         let name = endpoints[endpoint].description
+        let metadata: [(name: String, value: String)]
+        do throws(KVClientError) {
+            metadata = try await streamMetadata(at: endpoint, reading: [0])
+        } catch {
+            throw explain(error, needs: "the root role")
+        }
         let stream = connection.openStream(
-            GRPCRequest(
-                path: RPCMethod.snapshot.path,
-                metadata: try await streamMetadata(at: endpoint, reading: [0])))
+            GRPCRequest(path: RPCMethod.snapshot.path, metadata: metadata))
         var verifier = SnapshotVerifier()
         do throws(GRPCCallError) {
             try await stream.send(Self.encode(Etcdserverpb_SnapshotRequest()))

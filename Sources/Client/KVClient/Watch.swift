@@ -73,7 +73,10 @@ public actor Watch {
                 if let notice = try take(response) { return notice }
             } catch {
                 if Task.isCancelled { throw .cancelledByCaller }
-                guard error.mayPass || client.login != nil && error.wantsLogin else { throw error }
+                guard error.mayPass || client.login != nil && error.wantsLogin else {
+                    throw client.explain(
+                        error, needs: RequiredPermissions.describe("read", options.range))
+                }
                 stream?.cancel()
                 stream = nil
                 endpointIndex = (endpointIndex + 1) % client.endpoints.count

@@ -4,7 +4,7 @@ import JSONCoding
 import KVClient
 
 extension Printer {
-    /// A change that has nothing to tell but that it is made.
+    /// The output of a successful change that returns no data.
     func done(_ text: String, _ header: Etcd.ResponseHeader) -> [UInt8] {
         switch format {
         case .simple, .table: TerminalLines.bytes([text])
@@ -12,7 +12,7 @@ extension Printer {
         }
     }
 
-    /// All users, or all roles.
+    /// A list of user names or role names.
     func names(_ kind: String, _ names: [String], _ header: Etcd.ResponseHeader) -> [UInt8] {
         switch format {
         case .simple, .table: TerminalLines.bytes(names)
@@ -82,7 +82,7 @@ extension Printer {
             "Authentication Status: \(status.enabled)\nAuthRevision: \(status.authRevision)\n".utf8)
     }
 
-    /// The keys that a role isn't allowed any more, as they were typed.
+    /// The revoked key or range, as etcdctl prints it.
     static func revoked(_ keys: RangeArguments) -> String {
         let end = keys.range.end
         if end.isEmpty { return "key \(keys.key)" }

@@ -125,7 +125,7 @@ struct RoleCommand: AsyncParsableCommand {
     }
 }
 
-/// What a permission allows, by etcdctl's names.
+/// A permission type, with etcdctl's names.
 struct AccessText: ExpressibleByArgument {
     let type: Etcd.Permission.TypeEnum
 

@@ -13,17 +13,18 @@ struct UserCommand: AsyncParsableCommand {
             RevokeRole.self,
         ])
 
-    /// What shows whether a change came about whose answer was lost.
+    /// The command that shows whether a change with an unknown outcome was applied.
     static func check(_ user: NameText) -> String { "kvctl user get \(user.text.shellQuoted)" }
 
-    /// A new password: from the terminal, or the first line of stdin if that is none.
+    /// Prompts for a new password, or reads the first line of stdin if that is not a terminal.
     private static func newPassword(of user: String) throws -> String {
         guard !Output.isTerminal(STDIN_FILENO) else {
             return try PasswordPrompt.askForNew(of: user)
         }
         var lines = TextLines.standardInput()
         guard let line = try lines.next(), !line.isEmpty else {
-            throw CommandFailure.usage("stdin has no password for \(user)")
+            throw CommandFailure.usage(
+                "no password for \(user) on stdin; pipe it in as the first line")
         }
         return String(rawBytes: line)
     }
@@ -53,7 +54,7 @@ struct UserCommand: AsyncParsableCommand {
                 password = String(name[name.index(after: colon)...])
                 name = String(name[..<colon])
             }
-            guard !name.isEmpty else { throw CommandFailure.usage("the user needs a name") }
+            guard !name.isEmpty else { throw CommandFailure.usage("the user name is empty") }
             if !noPassword, password == nil { password = try UserCommand.newPassword(of: name) }
             try await globals.change(
                 "User \(name) created", check: UserCommand.check(NameText(name))
@@ -182,7 +183,8 @@ struct UserCommand: AsyncParsableCommand {
     }
 }
 
-/// The name of a user or a role, which is text: bytes that are none would become another name.
+/// A user or role name. It must be UTF-8, because replacing invalid bytes would select another
+/// name.
 struct NameText: ExpressibleByArgument {
     let text: String
 

@@ -8,7 +8,7 @@ import Settings
 struct BackupDirectory {
     private static let stagingPrefix: String = ".martlet-backup-"
     private static let stagingSuffix: String = ".part"
-    /// A staging file that nobody has written to for this long was left by a killed process.
+    /// A staging file that has not been modified for this long was left by a killed process.
     private static let abandonedSeconds: Int = 24 * 3600
 
     private let path: String
@@ -23,7 +23,7 @@ struct BackupDirectory {
             let cause = String(cString: strerror(errno == ENOENT ? reason : errno))
             throw CommandFailure(
                 """
-                can't write backups to \(path): \(cause); give --dir a directory that exists and \
+                cannot write backups to \(path): \(cause); set --dir to a directory that exists and \
                 that this user can read and write
                 """)
         }
@@ -31,7 +31,7 @@ struct BackupDirectory {
 
     func path(of name: BackupName) -> String { path + name.text }
 
-    /// Gives the output of `download` its name once it is synced, read back and verified.
+    /// Runs `download` into a staging file, and renames that once it is synced and verified.
     func add(_ name: BackupName, download: (AtomicFile) async throws -> Void) async throws {
         try removeAbandonedDownloads()
         let unique = String(UInt64.random(in: 0 ... .max), radix: 16)
@@ -66,7 +66,7 @@ struct BackupDirectory {
     static func remove(_ file: String) throws(CommandFailure) {
         guard FileIO.withPath(file.rawBytes, { unlink($0) }) != 0, errno != ENOENT else { return }
         let cause = String(cString: strerror(errno))
-        throw CommandFailure("can't remove \(file): \(cause); check its owner and permissions")
+        throw CommandFailure("cannot remove \(file): \(cause); check its owner and permissions")
     }
 
     /// Whether the content matches the name. Links are not followed.
@@ -101,7 +101,7 @@ struct BackupDirectory {
 
     private func entries() throws(CommandFailure) -> [String] {
         guard let names = FileIO.names(inDirectory: path.rawBytes) else {
-            throw FileIO.failure("can't list", path)
+            throw FileIO.failure("cannot list", path)
         }
         return names.map { String(decoding: $0, as: UTF8.self) }
     }

@@ -6,18 +6,18 @@ import Replica
 import Settings
 import SocketTransport
 
-/// The members of a cluster that begins with a restore: one that has its vote at once, and others that get
-/// theirs when they have caught up.
+/// The initial members of a restored cluster. This member votes at once, and the others are
+/// promoted when they have caught up.
 struct InitialMembers {
     let name: String
-    /// Names and URLs, as they were given.
+    /// The names and peer URLs from the flags.
     let all: [(name: String, urls: [String])]
     let record: MembershipRecord
     let identity: DirectoryIdentity
 
     private static let usualURL = "http://localhost:2380"
 
-    /// Reads what the flags of `snapshot restore` say.
+    /// Parses the membership flags of `snapshot restore`.
     init(name: String, cluster: String?, ownURLs: String?) throws(CommandFailure) {
         let ownURLs = try ownURLs.map { (text) throws(CommandFailure) in
             try Self.urls(SettingText.list(text), flag: "--initial-advertise-peer-urls")
@@ -38,7 +38,8 @@ struct InitialMembers {
         if all.isEmpty { all = [(name, ownURLs ?? [Self.usualURL])] }
         guard let own = all.firstIndex(where: { $0.name == name }) else {
             throw .usage(
-                "--initial-cluster doesn't name this member, \"\(name)\"; add it, or change --name")
+                "--initial-cluster does not include this member, \"\(name)\"; add it, or change --name"
+            )
         }
         if let ownURLs, !Self.areEquivalent(ownURLs, all[own].urls) {
             throw .usage(
@@ -49,14 +50,15 @@ struct InitialMembers {
         }
         let urls = all.flatMap(\.urls)
         guard Set(urls).count == urls.count else {
-            throw .usage("--initial-cluster has a URL twice; give each member its own")
+            throw .usage("--initial-cluster lists a URL twice; each member needs its own")
         }
         self.name = name
         self.all = all
         (record, identity) = Self.withRandomIDs(all, own: own)
     }
 
-    /// What lets this member recognize others that were restored too; nil if it is the only one.
+    /// The record by which this member recognizes other restored members; nil if it is the only
+    /// one.
     ///
     /// - Parameter source: identifies the restored data.
     func restoreRecord(source: String, waitsForMajority: Bool) -> RestoreRecord? {
@@ -104,7 +106,8 @@ struct InitialMembers {
         return urls
     }
 
-    /// Nobody who remembers the old cluster may take the new one for it.
+    /// Generates random IDs, so that no member or client can mistake the new cluster for the old
+    /// one.
     private static func withRandomIDs(
         _ all: [(name: String, urls: [String])], own: Int
     ) -> (MembershipRecord, DirectoryIdentity) {

@@ -3,23 +3,23 @@ import DurableLog
 import Glibc
 import Synchronization
 
-/// The first signal that asked this program to end while it had something to tidy up.
+/// Defers SIGINT, SIGTERM and SIGHUP while the program has work to finish or clean up.
 enum EndSignal {
     private static let numbers = [SIGINT, SIGTERM, SIGHUP]
     private static let received = Atomic<Int32>(0)
 
-    /// The signal, once there was one.
+    /// The signal that was received, if any.
     static var number: Int32? {
         let number = received.load(ordering: .relaxed)
         return number == 0 ? nil : number
     }
 
-    /// From here on such signals are noted and end nothing.
+    /// Starts recording these signals instead of terminating.
     static func note() {
-        // Made before a signal may come.
+        // Initialize the static before a signal handler can access it.
         received.store(0, ordering: .relaxed)
         for number in numbers {
-            // `nohup` ignores one, and that stays so.
+            // Keep ignoring a signal that was ignored, as under `nohup`.
             let former = signal(number) { EndSignal.received.store($0, ordering: .relaxed) }
             if unsafeBitCast(former, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) {
                 signal(number, SIG_IGN)
@@ -27,7 +27,7 @@ enum EndSignal {
         }
     }
 
-    /// Lets these signals end the program again, including one that was noted.
+    /// Restores the default handlers, and raises a recorded signal.
     static func release() {
         for number in numbers {
             let former = signal(number, SIG_DFL)
@@ -39,8 +39,8 @@ enum EndSignal {
     }
 }
 
-/// A disk on which every call fails once the program has been asked to end, so that whoever uses it comes
-/// back and can remove what is unfinished.
+/// A disk whose writes fail after a termination signal, so that the caller can remove its partial
+/// output.
 struct InterruptibleDisk: Disk {
     private var disk: PosixDisk
 

@@ -5,14 +5,14 @@ import Glibc
 import KVCore
 import Replica
 
-/// The data directory that a restore makes: complete, or as it was before.
+/// Creates the data directory of a restore, completely or not at all.
 ///
-/// `identity` comes last, under its name in one step. Until it is there, a directory counts as empty.
+/// The `identity` file is renamed into place last. Without it, a directory is treated as empty.
 enum NewDirectory {
-    /// What an empty directory may hold; one that is a file system of its own has the second.
+    /// The entries that an empty directory may have. A mount point has `lost+found`.
     private static let ignored: Set<String> = ["lock", "lost+found"]
 
-    /// Refuses a directory that holds something.
+    /// Rejects a directory that is not empty.
     static func check(_ path: String) throws(CommandFailure) {
         var disk = PosixDisk(directory: path, isReadOnly: true)
         let files: [String]
@@ -25,12 +25,12 @@ enum NewDirectory {
         guard let file = files.first(where: { !ignored.contains($0) }) else { return }
         throw CommandFailure(
             """
-            \(path) isn't empty, it has \"\(file)\"; nothing was changed. Restore into another directory \
+            \(path) is not empty (it contains \"\(file)\"); nothing was changed. Restore into another directory \
             with --data-dir, or move this one away
             """)
     }
 
-    /// Makes the directory of a new cluster's first member.
+    /// Creates the directory of a new cluster's first member.
     static func make(
         _ path: String, _ identity: DirectoryIdentity, _ state: RestoredState,
         _ record: RestoreRecord?, fencing: FencingPlan?
@@ -45,7 +45,7 @@ enum NewDirectory {
             let hint: String = wasThere ? "" : ". For the packaged service, first run: \(create)"
             throw CommandFailure("\(error.cause); \(error.remedy)\(hint)")
         }
-        // Somebody may have been faster.
+        // Check again under the lock, because another process may have written to the directory.
         try check(path)
         var disk = InterruptibleDisk(directory: path)
         do throws(LogError) {
@@ -74,7 +74,7 @@ enum NewDirectory {
         var disk = PosixDisk(directory: path, isReadOnly: true)
         for file in (try? disk.list()) ?? [] where file != "lost+found" {
             guard lchown("\(path)/\(file)", owner.st_uid, owner.st_gid) == 0 else {
-                throw FileIO.failure("restored, but can't change the owner of", "\(path)/\(file)")
+                throw FileIO.failure("restored, but cannot change the owner of", "\(path)/\(file)")
             }
         }
     }
@@ -89,7 +89,7 @@ enum NewDirectory {
         }
     }
 
-    /// Leaves what was there before.
+    /// Removes the partial output.
     private static func clear(_ path: String, wasThere: Bool) {
         var disk = PosixDisk(directory: path)
         for file in (try? disk.list()) ?? [] where file != "lost+found" { try? disk.remove(file) }

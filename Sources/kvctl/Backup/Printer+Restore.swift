@@ -3,7 +3,7 @@ import JSONCoding
 import KVCore
 import Replica
 
-/// What a restore made.
+/// The result of a restore.
 struct RestoreReport {
     let source: String
     let directory: String
@@ -18,7 +18,7 @@ struct RestoreReport {
         do throws(EtcdError) {
             return try state.view.range(everything).count
         } catch {
-            preconditionFailure("counting all keys can't be refused: \(error)")
+            preconditionFailure("counting all keys cannot fail: \(error)")
         }
     }
 }
@@ -62,7 +62,7 @@ extension Printer {
         text.line(
             """
             Start \(members.name) first. Then start \(others.joined(separator: ", ")), restored from the \
-            same source or with empty data directories. All get:
+            same source or with empty data directories. Set on all of them:
             """)
         text.line("")
         text.line("ETCD_INITIAL_CLUSTER=\"\(cluster.joined(separator: ","))\"")

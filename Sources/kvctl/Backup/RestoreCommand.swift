@@ -115,7 +115,7 @@ extension SnapshotCommand {
         }
 
         private struct Content {
-            /// What identifies the source.
+            /// Identifies the source's data.
             let id: String
             /// The source's newest revision.
             let revision: Int64
@@ -133,8 +133,8 @@ extension SnapshotCommand {
                     Output.note(
                         """
                         the log in \(source) ends with entry \(store.appliedIndex) of term \
-                        \(store.appliedTerm); if there are other survivors, the highest term wins, \
-                        then the highest entry
+                        \(store.appliedTerm); among several surviving members, restore the one with the \
+                        highest term, then the highest entry
                         """)
                     return try content(
                         of: store, clusterID: clusterID, members,
@@ -161,7 +161,7 @@ extension SnapshotCommand {
                         state: state)
                 }
             } catch let error as RestorationError {
-                throw CommandFailure("\(source) can't be restored: \(error.reason)")
+                throw CommandFailure("cannot restore \(source): \(error.reason)")
             }
         }
 
@@ -207,8 +207,8 @@ extension SnapshotCommand {
             guard file.hasHash || skipHashCheck else {
                 throw CommandFailure(
                     """
-                    \(source) has no SHA-256 at its end: it is cut short, or comes from a data directory; \
-                    in that case add --skip-hash-check
+                    \(source) has no trailing SHA-256, so it is truncated or was copied from a data \
+                    directory; in the latter case, add --skip-hash-check
                     """)
             }
             var store = StoreImport()
@@ -216,13 +216,14 @@ extension SnapshotCommand {
             if withoutUsers, !summary.users.isEmpty || !summary.roles.isEmpty {
                 Output.note(
                     """
-                    \(summary.users.count) users and \(summary.roles.count) roles are left behind: \
-                    everybody may read and write
+                    \(summary.users.count) users and \(summary.roles.count) roles were omitted: \
+                    every client has full access
                     """)
             }
             let strays = try store.finishEtcdBackup(summary, includingUsers: !withoutUsers)
             if strays > 0 {
-                Output.note("\(strays) keys had a lease that doesn't exist: they stay")
+                Output.note(
+                    "\(strays) keys referred to a missing lease, and were restored without one")
             }
             return (
                 summary.revision,

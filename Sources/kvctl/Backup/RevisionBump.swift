@@ -1,4 +1,4 @@
-/// How far a restore raises the revision unless `--bump-revision` is given.
+/// The default amount by which a restore raises the revision; `--bump-revision` overrides it.
 enum RevisionBump {
     /// Covers the writes that clients saw after the source was taken.
     private static let base: UInt64 = 1_000_000_000

@@ -57,17 +57,18 @@ struct SnapshotCommand: AsyncParsableCommand {
                 try await save(to: file)
             case (nil, _?) where allowFenced:
                 throw CommandFailure.usage(
-                    "--allow-fenced would displace current backups in --dir; give FILE instead")
+                    "--allow-fenced would displace current backups in --dir; save to FILE instead")
             case (nil, let directory?) where !directory.isEmpty:
                 try await backUp(into: directory, keeping: try keepCount())
             case (_?, nil):
                 throw CommandFailure.usage(
                     "--keep applies only to dated backups; replace FILE with --dir DIRECTORY")
             case (_?, _?):
-                throw CommandFailure.usage("FILE and --dir exclude each other; give one of them")
+                throw CommandFailure.usage(
+                    "FILE and --dir are mutually exclusive; pass one of them")
             case (nil, _):
                 throw CommandFailure.usage(
-                    "the destination is missing; give FILE, or --dir DIRECTORY for a dated backup")
+                    "the destination is missing; pass FILE, or --dir DIRECTORY for a dated backup")
             }
         }
 
@@ -76,7 +77,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             guard let count = Int(keep), count >= 1 else {
                 throw CommandFailure.usage(
                     """
-                    --keep "\(keep)" is not a number of backups; give a whole number from 1, such \
+                    --keep "\(keep)" is not a number of backups; pass an integer from 1, such \
                     as --keep 7, or omit --keep to keep all
                     """)
             }
@@ -88,7 +89,7 @@ struct SnapshotCommand: AsyncParsableCommand {
             var file = try OutputFile(path, isPrivate: true)
             guard !file.isTerminal else {
                 throw CommandFailure.usage(
-                    "a snapshot is not written to a terminal; redirect it, or name a file")
+                    "cannot write a snapshot to a terminal; redirect the output, or name a file")
             }
             var isUsed: Bool = false
             let source = SnapshotSource(client: client, allowsFenced: allowFenced)
@@ -145,8 +146,8 @@ struct SnapshotCommand: AsyncParsableCommand {
         ) async throws {
             var progress = ProgressLine()
             defer { progress.finish() }
-            // Behind a snapshot that the member writes for itself this takes seconds.
-            progress.show("waiting for \(client.endpoints[index]) to give out its state")
+            // This takes seconds if the member is writing one of its own snapshots.
+            progress.show("waiting for \(client.endpoints[index]) to start the snapshot")
             var byteCount = 0
             _ = try await client.snapshot(at: index) { bytes in
                 try write(bytes)

@@ -1,9 +1,9 @@
 import ClientCommand
 import DurableLog
 
-/// The outer part of a snapshot file.
+/// The checksummed, compressed container around a snapshot's content.
 enum SnapshotContainer {
-    /// Verifies the container and hands out what is in it, in pieces.
+    /// Verifies the container, and passes its content to `body` in chunks.
     static func read(
         _ file: InputFile, byteCount: Int, clusterID: UInt64,
         _ body: ([UInt8]) throws -> Void

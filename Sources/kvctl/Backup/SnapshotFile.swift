@@ -4,25 +4,25 @@ import EtcdBackup
 import KVClient
 import KVCore
 
-/// A snapshot as `snapshot save` makes it, of Martlet or of etcd, or such a file out of a data directory.
+/// A Martlet or etcd snapshot, from `snapshot save` or from a data directory.
 struct SnapshotFile {
-    /// Who wrote it.
+    /// The program that wrote the snapshot.
     enum Writer: Equatable {
         case martlet(clusterID: UInt64)
         case etcd
     }
 
-    /// Behind a download stands the SHA-256 of it, and before that a whole number of sectors.
+    /// A download is a whole number of sectors, followed by their SHA-256.
     private static let hashByteCount = 32
     private static let sectorByteCount = 512
-    /// Where the container names its cluster: behind an eight-byte mark and a version of four.
+    /// The cluster ID follows the 8-byte magic number and the 4-byte version.
     private static let clusterIDOffset = 12
     private static let magic = Array("MARTSNP\n".utf8)
     private static let startByteCount = 64
 
     let input: InputFile
     let writer: Writer
-    /// Whether a SHA-256 stands behind the content, as it does in every download.
+    /// Whether the content has a trailing SHA-256, as every download does.
     let hasHash: Bool
 
     var name: String { input.name }
@@ -33,7 +33,7 @@ struct SnapshotFile {
         hasHash = input.byteCount % Self.sectorByteCount == Self.hashByteCount
         guard input.byteCount >= Self.startByteCount else {
             throw CommandFailure(
-                "\(input.name) is no snapshot: it has only \(input.byteCount) bytes")
+                "\(input.name) is not a snapshot: it has only \(input.byteCount) bytes")
         }
         var start: [UInt8] = []
         try input.read(0, Self.startByteCount, into: &start)
@@ -42,18 +42,18 @@ struct SnapshotFile {
         } else if EtcdBackup.isLikely(start) {
             writer = .etcd
         } else {
-            throw CommandFailure("\(input.name) is no snapshot, neither of Martlet nor of etcd")
+            throw CommandFailure("\(input.name) is not a snapshot of Martlet or etcd")
         }
     }
 
-    /// Compares the content with the SHA-256 behind it, if there is one. A stream must have one.
+    /// Verifies the trailing SHA-256, if there is one. Streamed input must have one.
     func checkHash() throws {
         guard hasHash else {
             guard input.isStreamed else { return }
             throw CommandFailure(
                 """
                 \(name) ends after \(input.byteCount) bytes, without a SHA-256: the transfer is \
-                incomplete; repeat it
+                incomplete; retry it
                 """)
         }
         var verifier = SnapshotVerifier()
@@ -61,8 +61,8 @@ struct SnapshotFile {
         guard verifier.isValid else {
             throw CommandFailure(
                 """
-                \(name) is damaged: its \(contentByteCount) bytes don't match the SHA-256 behind them; \
-                take another copy or an older backup
+                \(name) is corrupt: its \(contentByteCount) bytes do not match the trailing SHA-256; \
+                use another copy or an older backup
                 """)
         }
     }
@@ -86,7 +86,7 @@ struct SnapshotFile {
         }
     }
 
-    /// The store in a snapshot of Martlet's.
+    /// Loads the store from a Martlet snapshot.
     func loadStore(clusterID: UInt64) throws -> Store {
         var decoder = SnapshotDecoder()
         do {
@@ -103,21 +103,21 @@ struct SnapshotFile {
         switch error {
         case .unknownFormatVersion(let version):
             """
-            has a content of version \(version), which this program doesn't read; use the kvctl of the \
-            version that wrote it
+            has format version \(version), which this kvctl cannot read; use the kvctl of the \
+            release that wrote it
             """
         case .unknownRules(let version):
             """
-            comes from a cluster that has gone on to version \(version) of its rules; use the kvctl of the \
-            version that wrote it
+            requires cluster version \(version), which this kvctl does not support; use the kvctl \
+            of the release that wrote it
             """
-        case .damaged: "is damaged: a hash in its content doesn't match"
-        case .invalid(let reason): "is damaged: \(reason)"
-        case .incomplete: "is damaged: its content ends too early"
+        case .damaged: "is corrupt: a hash in its content does not match"
+        case .invalid(let reason): "is corrupt: \(reason)"
+        case .incomplete: "is corrupt: its content is truncated"
         }
     }
 
-    /// What a snapshot of etcd's holds, and what it comes to.
+    /// Imports an etcd snapshot into `store`, and returns its summary.
     func importStore(into store: inout StoreImport) throws(CommandFailure) -> EtcdBackupSummary {
         let input = input
         do throws(EtcdBackupError) {

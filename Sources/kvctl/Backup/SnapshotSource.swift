@@ -7,11 +7,11 @@ struct SnapshotSource {
     /// `--allow-fenced`.
     let allowsFenced: Bool
 
-    /// Runs `download` on one endpoint after another, until it succeeds. Members with a leader come
-    /// first. Members of a fenced cluster, and restored ones that reject clients, are left out.
+    /// Runs `download` on each endpoint in turn until it succeeds. Members with a leader come
+    /// first. Members of a fenced cluster, and restored members that reject clients, are skipped.
     ///
     /// - Parameters:
-    ///   - canRetry: false once a failed download can no longer be taken back.
+    ///   - canRetry: false once part of a failed download has reached the reader.
     ///   - download: receives the endpoint's index.
     func first<Value>(canRetry: () -> Bool = { true }, _ download: (Int) async throws -> Value)
         async throws -> Value
@@ -70,10 +70,10 @@ struct SnapshotSource {
                 return value
             }
         }
-        throw failure ?? CommandFailure.usage("there is no endpoint; give --endpoints")
+        throw failure ?? CommandFailure.usage("no endpoint is configured; set --endpoints")
     }
 
-    /// Why this member's data is not what clients are served.
+    /// Explains why this member's data is not the data that clients are served; nil if it is.
     private func objection(at index: Int, _ status: Etcd.StatusResponse, _ fences: [UInt64: String])
         async -> String?
     {
@@ -87,7 +87,7 @@ struct SnapshotSource {
         CommandFailure(
             """
             \(client.endpoints[index]) was not saved, because it is not part of a cluster that \
-            serves clients (\(notice)); give that cluster's --endpoints, or save to a file with \
+            serves clients (\(notice)); use that cluster's --endpoints, or save to a file with \
             --allow-fenced to recover stranded writes
             """)
     }

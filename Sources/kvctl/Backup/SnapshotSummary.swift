@@ -2,11 +2,11 @@ import EtcdWire
 import KVClient
 import KVCore
 
-/// What a snapshot file holds, after all of it has been verified: the SHA-256 of a download, the
-/// checksums of the container, the hashes of the body; or every page of etcd's.
+/// The summary of a fully verified snapshot. For Martlet that covers the trailing SHA-256, the
+/// container's checksums and the content's hashes; for etcd, every page.
 struct SnapshotSummary: Equatable {
-    /// The hash over everything that was ever applied, equal on all members; of a snapshot of etcd's the
-    /// one that `etcdutl snapshot status` shows.
+    /// The state hash, which is equal on all members. For an etcd snapshot, the hash that `etcdutl
+    /// snapshot status` prints.
     let hash: UInt64
     let revision: Int64
     let keyCount: Int
@@ -31,7 +31,8 @@ struct SnapshotSummary: Equatable {
         }
     }
 
-    /// Keys that exist at the snapshot's revision; the store counts deleted ones with history, too.
+    /// Counts the keys that exist at the snapshot's revision. The store's own count includes
+    /// deleted keys that still have history.
     private static func liveKeyCount(_ store: borrowing Store) -> Int {
         var everything = RangeRequest()
         everything.key = [0]
@@ -40,7 +41,7 @@ struct SnapshotSummary: Equatable {
         do throws(EtcdError) {
             return Int(try store.range(everything).count)
         } catch {
-            preconditionFailure("counting all keys can't be refused: \(error)")
+            preconditionFailure("counting all keys cannot fail: \(error)")
         }
     }
 }

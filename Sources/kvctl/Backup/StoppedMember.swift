@@ -5,8 +5,8 @@ import Glibc
 import KVCore
 import Replica
 
-/// The data directory of a member that doesn't run, from which a cluster is to go on whose majority is
-/// lost. Nothing in it is changed.
+/// Reads the data directory of a stopped member, to restore a cluster after quorum loss. It never
+/// modifies the directory.
 enum StoppedMember {
     /// Nil unless the path is a directory.
     static func status(_ path: String) -> stat? {
@@ -14,11 +14,11 @@ enum StoppedMember {
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR ? status : nil
     }
 
-    /// All that the directory holds, known as committed or not. Sets `clusterID` to its cluster's.
+    /// Applies the whole log, including entries not known to be committed, and sets `clusterID`.
     static func wholeState(in directory: String, clusterID: inout UInt64) throws(CommandFailure)
         -> Store
     {
-        // Keeps the member from being started meanwhile.
+        // The lock prevents the member from starting during the read.
         let lock: DirectoryLock
         do throws(DirectoryLockError) {
             lock = try DirectoryLock(reading: directory)
@@ -31,8 +31,8 @@ enum StoppedMember {
         let identity = try identity(in: directory, &disk)
         clusterID = identity.clusterID
         do throws(LogError) {
-            // What the members refused for want of space they applied to a store of another quota. Rather
-            // a refused write too many than an acknowledged one too few.
+            // The original quota is unknown, so replay without one. Applying a write that was
+            // rejected for space is better than losing one that was acknowledged.
             recovered = try RecoveredReplica.open(
                 &disk, identity: identity, limits: StoreLimits(quotaBytes: .max / 2))
         } catch {
@@ -65,12 +65,13 @@ enum StoppedMember {
             switch error {
             case .none:
                 throw CommandFailure(
-                    "\(directory) holds nothing: its member stopped before it had caught up")
+                    "\(directory) contains no data: its member stopped before it had caught up; use another member's directory"
+                )
             case .unreadable(let index, let reason):
                 throw CommandFailure(
                     """
-                    \(directory): entry \(index) of the log can't be read (\(reason)); use the kvctl of \
-                    the version that wrote it
+                    \(directory): cannot decode log entry \(index) (\(reason)); use the kvctl of the \
+                    release that wrote it
                     """)
             }
         }
@@ -80,23 +81,24 @@ enum StoppedMember {
         let database = "\(directory)/member/snap/db"
         guard access(database, F_OK) == 0 else {
             return CommandFailure(
-                "\(directory) is no data directory of a member: it has no file \"identity\"")
+                "\(directory) is not a member's data directory: it has no \"identity\" file")
         }
         return CommandFailure(
             """
-            \(directory) belongs to etcd; restore what `etcdctl snapshot save` made of the running \
-            member, or, if it can't run any more, \(database) with --skip-hash-check
+            \(directory) belongs to etcd; restore a snapshot from `etcdctl snapshot save` or, if \
+            that member cannot start, \(database) with --skip-hash-check
             """)
     }
 
-    /// The errors of a log tell how to go on as a member; here it goes on without it.
+    /// Replaces the log error's remedy, which is meant for restarting a member, with one for a
+    /// restore.
     private static func failure(_ error: LogError, _ directory: String) -> CommandFailure {
-        let remedy = "take another member's directory, or the newest backup"
+        let remedy = "use another member's directory, or the newest backup"
         return switch error {
         case .disk(let error): CommandFailure("\(error); check the disk, or \(remedy)")
         case .corrupt(let file, let offset, let reason):
             CommandFailure(
-                "\(directory): \(file) is damaged at byte \(offset): \(reason); \(remedy)")
+                "\(directory): \(file) is corrupt at byte \(offset): \(reason); \(remedy)")
         case .missing(let file, let reason):
             CommandFailure("\(directory): \(file) is missing: \(reason); \(remedy)")
         case .foreign(let file, let reason):
@@ -104,8 +106,8 @@ enum StoppedMember {
         case .unsupportedVersion(let file, let found, let supported):
             CommandFailure(
                 """
-                \(directory): \(file) has format version \(found), this program reads \(supported); use \
-                the kvctl of the version that wrote it
+                \(directory): \(file) has format version \(found), but this kvctl reads \(supported); use \
+                the kvctl of the release that wrote it
                 """)
         }
     }

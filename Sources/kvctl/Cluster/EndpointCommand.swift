@@ -2,13 +2,13 @@ import ArgumentParser
 import ClientCommand
 import KVClient
 
-/// `kvctl endpoint …`: what single servers say.
+/// `kvctl endpoint …`.
 struct EndpointCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "endpoint", abstract: "Inspect individual servers.",
         subcommands: [Health.self, Status.self])
 
-    /// Which servers are asked.
+    /// The flag that selects the servers to query.
     struct Targets: ParsableArguments {
         @Flag(help: "Query all cluster members instead of only --endpoints.")
         var cluster = false
@@ -86,7 +86,8 @@ struct EndpointCommand: AsyncParsableCommand {
             }
             if !answers.isEmpty { Output.write(globals.printer.status(answers)) }
             guard failureCount == 0 else {
-                throw CommandFailure("\(failureCount) of \(client.endpoints.count) don't answer")
+                throw CommandFailure(
+                    "\(failureCount) of \(client.endpoints.count) endpoints did not respond")
             }
         }
     }

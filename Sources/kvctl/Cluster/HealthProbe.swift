@@ -48,7 +48,7 @@ struct HealthProbe: Sendable {
         return EndpointHealth(name: name, result: .failure(error))
     }
 
-    /// All at once.
+    /// Checks the targets concurrently.
     private func check(_ targets: [Target]) async throws(KVClientError) -> [EndpointHealth] {
         var clients: [KVClient] = []
         for target in targets {
@@ -80,7 +80,8 @@ struct HealthProbe: Sendable {
             guard !status.report.isDiskStalled else {
                 throw KVClientError(
                     .refused(.unavailable), endpoint: target.endpoint.description,
-                    cause: "the member's disk has stalled", remedy: "kvctl doctor reports the fix")
+                    cause: "the member's disk has stalled",
+                    remedy: "run kvctl doctor for the remedy")
             }
             guard !isAlone else { return health }
             if let member = target.member {
@@ -99,7 +100,7 @@ struct HealthProbe: Sendable {
         do throws(KVClientError) {
             alarms = try await client.alarms().alarms
         } catch {
-            // A server without this request has no alarms.
+            // A server that does not implement this method has no alarms.
             guard error.kind == .refused(.unimplemented) else { throw error }
             return
         }
@@ -108,7 +109,7 @@ struct HealthProbe: Sendable {
         throw KVClientError(
             .refused(.failedPrecondition), endpoint: client.endpoints[0].description,
             cause: "Active Alarm(s): \(names.joined(separator: " "))",
-            remedy: "kvctl doctor reports the fix")
+            remedy: "run kvctl doctor for the remedy")
     }
 
     private static func check(

@@ -82,12 +82,12 @@ struct MemberCommand: AsyncParsableCommand {
                 globals.printer.changed(header, members, id: id.value, how: "removed from"))
         }
 
-        /// How long the others are asked what became of a removal.
+        /// How long to poll the member list after a removal with an unknown outcome.
         private static let patience = Duration.seconds(5)
         private static let pause = Duration.milliseconds(100)
 
-        /// Removes a member. One that is to remove itself may have ended before it answers: then the others
-        /// say whether it is gone.
+        /// Removes a member. A member that removes itself can exit before it responds, so an
+        /// unknown outcome is resolved from the member list.
         static func remove(
             _ id: UInt64, _ client: KVClient
         ) async throws -> (Etcd.ResponseHeader, [Etcd.Member]) {
@@ -167,23 +167,26 @@ struct MoveLeaderCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        // Only the leader can do it: whichever endpoint that is.
+        // Only the leader accepts the request, so find its endpoint.
         for endpoint in client.endpoints.indices {
             guard let status = try? await client.status(at: endpoint),
                 status.leader == status.header.memberID
             else { continue }
-            try await client.moveLeader(to: id.value, at: endpoint)
+            _ = try await writing(check: "kvctl endpoint status") { () throws(KVClientError) in
+                try await client.moveLeader(to: id.value, at: endpoint)
+            }
             Output.write(
                 globals.printer.result(
                     "Leadership transferred from \(String(status.leader, radix: 16)) to \(id)",
                     [("from", .unsigned(status.leader)), ("to", .unsigned(id.value))]))
             return
         }
-        throw ValidationError("None of the endpoints leads; name all members with --endpoints.")
+        throw CommandFailure.usage(
+            "none of the endpoints is the leader; list all members in --endpoints")
     }
 }
 
-/// A member's id, in hexadecimal digits as everything prints it.
+/// A member ID, in hexadecimal as all commands print it.
 struct MemberIdentifier: ExpressibleByArgument, CustomStringConvertible {
     let value: UInt64
 

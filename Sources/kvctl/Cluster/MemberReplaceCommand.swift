@@ -60,11 +60,11 @@ extension MemberCommand {
             try await NewMemberWait(name: name, member: added.member, globals: globals).run(client)
             Output.note(
                 added.member.isLearner
-                    ? "\(name) has caught up" : "\(name) has caught up, and votes")
+                    ? "\(name) has caught up" : "\(name) has caught up and is a voter")
         }
 
-        /// The member that an interrupted run added, if it does not vote yet. Until it starts, it has
-        /// no name.
+        /// The member that an interrupted run added, if it does not vote yet. Until it starts, it
+        /// has no name.
         private func newMember(in members: [Etcd.Member]) async -> Etcd.Member? {
             let isNamed = members.contains { $0.name == name }
             let urls = peerURLs.map { Set(SettingText.list($0)) }
@@ -86,9 +86,9 @@ extension MemberCommand {
                 return try MemberCommand.member(
                     named: name, in: members,
                     otherwise: """
-                        Nothing was changed; by its id a member is replaced with `kvctl member remove ID` and \
-                        `kvctl member add NAME --peer-urls=…`. To resume an interrupted replacement, give \
-                        --peer-urls while all other members run
+                        Nothing was changed; to replace a member by ID, run `kvctl member remove ID` and \
+                        `kvctl member add NAME --peer-urls=…`. To resume an interrupted replacement, pass \
+                        --peer-urls while all other members are running
                         """)
             }
             var old = Etcd.Member()
@@ -104,22 +104,23 @@ extension MemberCommand {
                 throw CommandFailure(lines: [
                     "\(error)",
                     """
-                    Nothing was changed: only a majority that runs can replace a member. If it is lost for \
-                    good, make a new cluster of what is left: kvctl snapshot restore --help
+                    Nothing was changed: replacing a member requires a quorum. If the quorum is lost \
+                    permanently, restore a new cluster: kvctl snapshot restore --help
                     """,
                 ])
             }
         }
 
-        /// Nobody may be removed before it is clear that the new one can be added.
+        /// Validates the new URLs first, so that the old member is not removed if the addition
+        /// would fail.
         private func check(_ urls: [String], others: [Etcd.Member]) throws(CommandFailure) {
-            guard !urls.isEmpty else { throw .usage("--peer-urls is empty; give at least one URL") }
+            guard !urls.isEmpty else { throw .usage("--peer-urls is empty; pass at least one URL") }
             for url in urls {
                 guard let address = try? ServerAddress(url), address.port != nil,
                     ["http://", "https://"].contains(where: url.hasPrefix)
                 else {
                     throw .usage(
-                        "\"\(url)\" is no peer URL; write it as http://HOST:PORT or https://HOST:PORT"
+                        "\"\(url)\" is not a valid peer URL; write it as http://HOST:PORT or https://HOST:PORT"
                     )
                 }
                 if let owner = others.first(where: { $0.peerUrls.contains(url) }) {
@@ -132,13 +133,13 @@ extension MemberCommand {
             }
         }
 
-        /// A removed member ends. One that answers is neither lost nor meant.
+        /// Rejects a member that still responds. It is not lost, so the name is probably a mistake.
         private func expectGone(_ old: Etcd.Member) async throws {
             guard let endpoint = await status(of: old)?.endpoint else { return }
             throw CommandFailure(
                 """
-                \(name) runs, at \(endpoint). Nothing was changed; if it is to be replaced \
-                all the same, stop it first
+                \(name) is still running at \(endpoint). Nothing was changed; to replace it anyway, \
+                stop it first
                 """)
         }
 
@@ -158,14 +159,13 @@ extension MemberCommand {
     }
 }
 
-/// The two changes that put a new member in an old one's place. Each failure says what was done and how to
-/// go on.
+/// Removes a member and adds its replacement. Each failure reports what was done and how to resume.
 struct MemberReplacement {
     let client: KVClient
     let old: Etcd.Member
     let peerURLs: [String]
 
-    /// How long the second change may have to wait for the first one to settle.
+    /// How long the addition is retried while the removal completes.
     private static let patience = Duration.seconds(15)
     private static let pause = Duration.milliseconds(200)
 
@@ -180,7 +180,8 @@ struct MemberReplacement {
         CommandFailure(lines: [text, "Resume with: \(resumeCommand)"], status: status)
     }
 
-    /// Between the two changes only this process knows the peer URLs, so signals wait for both.
+    /// Termination signals are deferred, because between the two changes only this process has the
+    /// peer URLs.
     func run() async throws -> Etcd.MemberAddResponse {
         Output.note("if this is interrupted, resume with: \(resumeCommand)")
         EndSignal.note()
@@ -200,10 +201,10 @@ struct MemberReplacement {
         }
         guard failure.kind == .outcomeUnknown else {
             throw CommandFailure(
-                "\(old.name) (\(id)) can't be removed, nothing was changed: \(failure)")
+                "cannot remove \(old.name) (\(id)), so nothing was changed: \(failure)")
         }
         throw resumable(
-            "\(old.name) (\(id)) may have been removed, or may yet be: \(failure.cause)",
+            "\(old.name) (\(id)) may or may not have been removed: \(failure.cause)",
             status: ExitStatus.outcomeUnknown)
     }
 
@@ -216,7 +217,8 @@ struct MemberReplacement {
             } catch {
                 failure = error
             }
-            // Refused while the removal is under way, or a leader is new; nothing was changed then.
+            // The addition is rejected without effect while the removal is pending or the leader is
+            // new.
             if failure.kind == .refused(.unavailable) || failure.kind == .unreachable,
                 ContinuousClock.now < deadline
             {
@@ -225,18 +227,18 @@ struct MemberReplacement {
             }
             guard failure.kind == .outcomeUnknown else {
                 throw resumable(
-                    "\(old.name) was removed, and the new one can't be added: \(failure)")
+                    "\(old.name) was removed, but its replacement could not be added: \(failure)")
             }
             throw resumable(
-                "\(old.name) was removed, and the new one may have been added: \(failure.cause)",
+                "\(old.name) was removed, and its replacement may have been added: \(failure.cause)",
                 status: ExitStatus.outcomeUnknown)
         }
     }
 
-    /// What starts the new member where the old one was.
+    /// The command line that starts the replacement.
     func startCommand(_ added: Etcd.MemberAddResponse) -> [String] {
         let urls = peerURLs.joined(separator: ",")
-        // On another machine clients reach it elsewhere, too.
+        // New peer URLs mean a new machine, so the old client URLs do not apply.
         let scheme = old.clientUrls.contains { $0.hasPrefix("https://") } ? "https" : "http"
         let clientURLs =
             Set(peerURLs) == Set(old.peerUrls) && !old.clientUrls.isEmpty
@@ -250,20 +252,20 @@ struct MemberReplacement {
     }
 }
 
-/// Waits until a member that was added has all that the others have, and its vote.
+/// Waits until an added member has caught up and become a voter.
 struct NewMemberWait {
     let name: String
     let member: Etcd.Member
     let globals: GlobalOptions
 
     private static let pause = Duration.milliseconds(200)
-    /// How long one that the others know to run may stay unreachable from here.
+    /// How long a started member may be unreachable from this machine.
     private static let patience = Duration.seconds(30)
 
-    /// Ends when it votes, or, as a learner, when it has caught up.
+    /// Returns when the member is a voter or, for a learner, when it has caught up.
     func run(_ client: KVClient) async throws {
         Output.note(
-            "waiting until \(name) runs and has caught up; that goes on without this command, too")
+            "waiting for \(name) to start and catch up; it does so even if you stop this command")
         var progress = ProgressLine()
         defer { progress.finish() }
         var newcomer: KVClient?
@@ -273,21 +275,22 @@ struct NewMemberWait {
                 newcomer = try await self.newcomer(client)
                 lastSeen = .now
             }
-            // What it calls its address may be another member's from here: "localhost", say.
+            // Check the ID: an advertised address such as localhost can lead to another member from
+            // here.
             guard let newcomer, let status = try? await newcomer.status(at: 0),
                 status.header.memberID == member.id
             else {
                 if let newcomer, ContinuousClock.now > lastSeen + Self.patience {
                     throw CommandFailure(
                         """
-                        \(name) was replaced and has started, but \(newcomer.endpoints[0]) isn't reached \
-                        from here; on its machine `kvctl endpoint status` shows IS LEARNER false when it \
-                        votes
+                        \(name) was replaced and has started, but \(newcomer.endpoints[0]) is unreachable \
+                        from here; on its machine, `kvctl endpoint status` shows IS LEARNER false once it \
+                        is a voter
                         """)
                 }
                 progress.show(
-                    newcomer.map { "\(name) doesn't answer at \($0.endpoints[0])" }
-                        ?? "\(name) hasn't started")
+                    newcomer.map { "\(name) does not respond at \($0.endpoints[0])" }
+                        ?? "\(name) has not started")
                 try await Task.sleep(for: Self.pause)
                 continue
             }
@@ -304,12 +307,12 @@ struct NewMemberWait {
         }
     }
 
-    /// The member itself, once it has said where clients reach it.
+    /// A client for the new member; nil until it has published its client URLs.
     private func newcomer(_ client: KVClient) async throws -> KVClient? {
         guard let members = try? await client.memberList().members else { return nil }
         guard let now = members.first(where: { $0.id == member.id }) else {
             throw CommandFailure(
-                "\(name) (\(String(member.id, radix: 16))) was removed meanwhile; see kvctl member list"
+                "\(name) (\(String(member.id, radix: 16))) was removed by another client; see kvctl member list"
             )
         }
         let endpoints = now.clientUrls.compactMap { try? Endpoint($0) }

@@ -30,12 +30,13 @@ extension MemberCommand {
                 otherwise: "Nothing was changed")
             guard try await isInDoubt(member, client) else {
                 throw CommandFailure(
-                    "\(name)'s data is as that of the others; see `kvctl alarm list`. Nothing was changed"
+                    "\(name) has no CORRUPT alarm, so nothing was changed; see `kvctl alarm list`"
                 )
             }
             try await client.resyncMember(id: member.id)
             Output.note(
-                "\(name) takes over the leader's state; that goes on without this command, too")
+                "\(name) is installing the leader's state; it continues even if you stop this command"
+            )
             var progress = ProgressLine()
             defer { progress.finish() }
             let endpoints = member.clientUrls.compactMap { try? Endpoint($0) }
@@ -44,11 +45,11 @@ extension MemberCommand {
                 let answers = endpoints.isEmpty ? false : (try? await itself.status(at: 0)) != nil
                 progress.show(
                     answers
-                        ? "\(name) waits for the leader's state"
-                        : "\(name) doesn't answer; it is mended when it runs")
+                        ? "\(name) is waiting for the leader's state"
+                        : "\(name) does not respond; it is repaired when it starts")
                 try await Task.sleep(for: Self.pause)
             }
-            Output.note("\(name)'s data is as that of the others, and it serves")
+            Output.note("\(name) is repaired and serves clients again")
             globals.writeIfJSON([("resynced", .unsigned(member.id))])
         }
 
@@ -59,9 +60,9 @@ extension MemberCommand {
         }
     }
 
-    /// The member that a name means.
+    /// Finds the member with a name.
     ///
-    /// - Parameter otherwise: what an error says beyond that there is none of that name, or several.
+    /// - Parameter otherwise: appended to the error if the name matches no member, or several.
     static func member(
         named name: String, in members: [Etcd.Member], otherwise: String
     ) throws(CommandFailure) -> Etcd.Member {
@@ -70,7 +71,7 @@ extension MemberCommand {
         let names = members.map { $0.name.isEmpty ? "(unstarted)" : $0.name }
         throw CommandFailure(
             """
-            \(found.isEmpty ? "no member" : "more than one member") is called "\(name)": there are \
+            \(found.isEmpty ? "no member" : "more than one member") is named "\(name)"; the members are \
             \(names.joined(separator: ", ")). \(otherwise)
             """)
     }

@@ -26,7 +26,7 @@ extension Printer {
         }
     }
 
-    /// As etcdctl has them, which leaves out a member that is none.
+    /// etcdctl's format, which omits a member ID of 0.
     func alarms(_ response: Etcd.AlarmResponse) -> [UInt8] {
         switch format {
         case .simple, .table:
@@ -57,7 +57,7 @@ extension Printer {
         }
     }
 
-    /// A member that was added, and the variables to start it with.
+    /// An added member, and the variables to start it with.
     func added(_ response: Etcd.MemberAddResponse, name: String) -> [UInt8] {
         guard format != .json else {
             return jsonLine(
@@ -74,7 +74,7 @@ extension Printer {
         return text.bytes
     }
 
-    /// A member that was changed.
+    /// A removed, updated or promoted member.
     func changed(
         _ header: Etcd.ResponseHeader, _ members: [Etcd.Member], id: UInt64, how: String
     ) -> [UInt8] {

@@ -2,7 +2,7 @@ import JSONCoding
 import KVClient
 import Settings
 
-/// How the check of one endpoint went.
+/// The result of one endpoint's health check.
 struct EndpointHealth {
     /// The client URL, or the peer URL of a member that has none yet.
     let name: String
@@ -154,7 +154,7 @@ extension Printer {
             : "\(Int((value + 0.5).rounded(.down))) \(units[unit])"
     }
 
-    /// A length of time as Go prints it: `1.234567ms`.
+    /// A duration in Go's format: `1.234567ms`.
     static func goText(_ duration: Duration) -> String {
         GoDuration.text(nanoseconds: TimeParts.nanoseconds(duration))
     }

@@ -3,7 +3,7 @@ import JSONCoding
 import KVClient
 
 extension Printer {
-    /// `member list --zones`: one row for each member, with a round-trip column for each.
+    /// `member list --zones`: a row and a round-trip column for each member.
     func zones(_ topology: Topology) -> [UInt8] {
         let members: [MemberState] = topology.cluster.members.sorted { $0.name < $1.name }
         guard format != .json else {

@@ -1,11 +1,11 @@
 import KVClient
 import Replica
 
-/// What a member reports among the errors of its status.
+/// The fence and restore notices in a status's `errors` field.
 extension Etcd.StatusResponse {
     /// Set if a restored cluster has fenced this member.
     var fenceNotice: String? { errors.first { $0.contains(Fence.noticePrefix) } }
 
-    /// Restore conflicts, and restores that wait. Each has its cause and remedy.
+    /// Restore conflicts and restores that wait for a majority, each with its cause and remedy.
     var restoreNotices: [String] { errors.filter { $0.hasPrefix(RestoreGate.noticePrefix) } }
 }

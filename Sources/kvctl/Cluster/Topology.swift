@@ -1,7 +1,7 @@
 import EtcdWire
 import KVClient
 
-/// Zones, priorities and distances, put together from what all members report.
+/// Zones, leader priorities and round-trip times, combined from the reports of all members.
 struct Topology {
     let cluster: ClusterState
 
@@ -48,7 +48,7 @@ struct Topology {
 }
 
 extension MemberState {
-    /// What this member knows about another.
+    /// This member's report about a peer.
     func report(on other: MemberState) -> MemberDetails.Peer? {
         answer?.report.peers.first { $0.id == other.member.id }
     }

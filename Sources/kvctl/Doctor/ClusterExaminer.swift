@@ -5,27 +5,26 @@ import NIOCore
 import NIOPosix
 import Settings
 
-/// Asks the members how they are: all at the same time, and none for long.
+/// Collects the status of all members, concurrently and with short timeouts.
 ///
-/// It calls the endpoints that the user gave and the URLs that the cluster's members list, nothing else,
-/// and changes nothing.
+/// It contacts only the configured endpoints and the URLs in the member list, and changes nothing.
 struct ClusterExaminer: Sendable {
-    /// How long a connection and an answer may take: members that are down are what this is for.
+    /// Caps the dial and request timeouts, because unresponsive members are expected here.
     private static let longestWait = Duration.seconds(2)
     private static let probeWait = TimeAmount.seconds(1)
-    /// How long a member may take to apply what others had committed before it was asked.
+    /// How long a member may take to apply the entries that were committed before the examination.
     private static let catchUpWait = Duration.seconds(1)
     private static let catchUpPause = Duration.milliseconds(50)
-    /// Looks at a member's clock, of which the quickest counts.
+    /// The number of clock readings per member. The one with the lowest latency is used.
     private static let clockReadings = 3
 
     private typealias Answers = [(endpoint: Endpoint, result: Result<Said, ClosedPort>)]
 
-    /// What an endpoint says.
+    /// The responses of one endpoint.
     private struct Said: Sendable {
         var answer: MemberAnswer
         var members: [Etcd.Member]
-        /// What it knew to be committed when it was asked first.
+        /// Its commit index at the first request.
         var committed: UInt64
 
         var clusterID: UInt64 { answer.status.header.clusterID }
@@ -69,7 +68,7 @@ struct ClusterExaminer: Sendable {
         "\(endpoint.host) \(endpoint.port)"
     }
 
-    // MARK: - Questions
+    // MARK: - Requests
 
     private func ask(_ endpoints: [Endpoint]) async -> Answers {
         await withTaskGroup(of: (Int, Result<Said, ClosedPort>).self) { group in
@@ -103,7 +102,7 @@ struct ClusterExaminer: Sendable {
         return result
     }
 
-    /// Finds out whether a process runs behind an endpoint that has failed.
+    /// Determines whether a process is running at an endpoint that failed.
     private func explain(_ error: KVClientError, at endpoint: Endpoint, after took: Duration) async
         -> ClosedPort
     {
@@ -111,7 +110,8 @@ struct ClusterExaminer: Sendable {
             ClosedPort(url: endpoint.description, cause: cause, obstacle: obstacle)
         }
         if Self.isLoginFailure(error) { return port(.login) }
-        // A plain server may wait in silence for the rest of what it takes a TLS hello for.
+        // A plaintext server can treat a TLS ClientHello as an incomplete request and wait
+        // silently.
         let isSecure: Bool = endpoint.isSecure ?? (tls != KVClientTLS())
         let hasTimedOut: Bool = took >= min(dialTimeout, callTimeout) * 0.9
         let mayBeHandshake: Bool = error.kind == .unreachable && (isSecure || !hasTimedOut)
@@ -134,7 +134,7 @@ struct ClusterExaminer: Sendable {
     }
 
     private func ask(_ client: KVClient) async throws(KVClientError) -> Said {
-        // The first one makes the connection, too, and says nothing of the way's length.
+        // The first request includes connecting, so its latency is useless for a clock reading.
         let first = try await client.status(at: 0)
         var answer = MemberAnswer(status: first, report: first.report)
         for _ in 0..<Self.clockReadings {
@@ -149,10 +149,10 @@ struct ClusterExaminer: Sendable {
                 answer.clock = reading
             }
         }
-        // Of one's own state each member can tell; etcd's asks the leader instead.
+        // A Martlet member lists the members from its own state; etcd needs a leader for this.
         let members = try? await client.memberList(linearizable: false).members
         if answer.status.leader == 0 {
-            answer.readFailure = "it knows no leader"
+            answer.readFailure = "it has no leader"
         } else {
             do throws(KVClientError) {
                 _ = try await client.checkHealth(at: 0)
@@ -173,8 +173,8 @@ struct ClusterExaminer: Sendable {
         return UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
     }
 
-    /// A member that keeps up has applied in a moment what any had committed before. Comparing two of them
-    /// at once would find differences wherever there is load.
+    /// Gives each member time to apply the highest commit index seen. Comparing applied indexes
+    /// directly would report lag whenever there is load.
     private func waitUntilApplied(_ answers: inout Answers) async {
         let commitIndexes: [UInt64: UInt64] = Dictionary(
             answers.compactMap { try? $0.result.get() }.map { ($0.clusterID, $0.committed) },
@@ -197,7 +197,7 @@ struct ClusterExaminer: Sendable {
         }
     }
 
-    /// Connects to the peers' ports and says nothing there.
+    /// Connects to the peer ports without sending anything, and returns those that are closed.
     private func dial(_ urls: [String]) async -> [ClosedPort] {
         await withTaskGroup(of: ClosedPort?.self) { group in
             for url in Set(urls) {
@@ -210,7 +210,7 @@ struct ClusterExaminer: Sendable {
     }
 
     private func dial(_ url: String) async -> ClosedPort? {
-        // One that can't be read is another program's: a socket in a file, say.
+        // Skip URLs that Martlet does not use, such as etcd's Unix sockets.
         guard let address = try? ServerAddress(url), let port = address.port else { return nil }
         do {
             let channel = try await ClientBootstrap(group: eventLoops)
@@ -227,14 +227,14 @@ struct ClusterExaminer: Sendable {
 
     private static func text(_ error: (any Error)?) -> String {
         switch error {
-        case nil: "the host name can't be resolved"
+        case nil: "cannot resolve the host name"
         case let error as IOError: String(cString: strerror(error.errnoCode))
-        case ChannelError.connectTimeout?: "no answer in time"
+        case ChannelError.connectTimeout?: "connection timed out"
         case let error?: "\(error)"
         }
     }
 
-    // MARK: - Who is who
+    // MARK: - Matching responses to members
 
     /// The responses by cluster, in the order of the endpoints.
     private static func clusters(_ answers: Answers) -> [ObservedCluster] {
@@ -250,7 +250,7 @@ struct ClusterExaminer: Sendable {
             let own = responses.filter { $0.said.clusterID == id }
             let newest: Said? = own.map(\.said).filter { !$0.members.isEmpty }
                 .max { $0.answer.status.raftAppliedIndex < $1.answer.status.raftAppliedIndex }
-            // If nobody lists the members, those that answer are known by that.
+            // Without a member list, identify the responding members by ID and endpoint.
             let members: [Etcd.Member] =
                 newest?.members
                 ?? own.map { endpoint, said in
@@ -290,7 +290,8 @@ struct ClusterExaminer: Sendable {
                     let other = String(said.answer.status.header.memberID, radix: 16)
                     found.closedClientURLs.append(
                         ClosedPort(
-                            url: url, cause: "member \(other) answers there", obstacle: .otherMember
+                            url: url, cause: "member \(other) responds there",
+                            obstacle: .otherMember
                         ))
                 case .success: break
                 }
@@ -304,7 +305,7 @@ struct ClusterExaminer: Sendable {
                 state.strayEndpoints.append(port)
             case .success(let said) where !ids.contains(said.answer.status.header.memberID):
                 state.strayEndpoints.append(
-                    ClosedPort(url: endpoint.description, cause: "another cluster answers there"))
+                    ClosedPort(url: endpoint.description, cause: "another cluster responds there"))
             case .failure, .success: break
             }
         }

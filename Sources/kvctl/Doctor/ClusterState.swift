@@ -2,11 +2,12 @@ import EtcdMessages
 import EtcdWire
 import KVClient
 
-/// What `kvctl doctor` has found out about a cluster, before anything is concluded from it.
+/// The observations of `kvctl doctor`, which are the input of `Diagnosis`.
 struct ClusterState: Sendable {
-    /// As the member lists them that has applied most; empty if nobody answers.
+    /// The member list of the most up-to-date member; empty if no endpoint responds.
     var members: [MemberState] = []
-    /// Given endpoints that don't answer and belong to no member, or to another cluster.
+    /// Configured endpoints that are unreachable and not in the member list, or that belong to
+    /// another cluster.
     var strayEndpoints: [ClosedPort] = []
     /// The cluster that `members` belong to.
     var examined: ObservedCluster?
@@ -14,19 +15,19 @@ struct ClusterState: Sendable {
     var relatedClusters: [ObservedCluster] = []
 }
 
-/// A member, and what it says if it answers.
+/// A member, and its response if it is reachable.
 struct MemberState: Sendable {
     var member: Etcd.Member
     var answer: MemberAnswer?
-    /// Its client URLs that don't lead to it from here.
+    /// Its client URLs at which it is not reachable from this machine.
     var closedClientURLs: [ClosedPort] = []
-    /// Its peer URLs to which there is no connection from here.
+    /// Its peer URLs that do not accept connections from this machine.
     var closedPeerURLs: [ClosedPort] = []
 }
 
-/// An address that can't be reached.
+/// An unreachable address.
 struct ClosedPort: Equatable, Error {
-    /// How far a request got, in that order.
+    /// The stage at which a request failed, earliest first.
     enum Obstacle: Comparable {
         case noConnection
         /// The connection or the request timed out.
@@ -43,32 +44,33 @@ struct ClosedPort: Equatable, Error {
     var obstacle: Obstacle = .noConnection
 }
 
-/// What a member says.
+/// The status that a member returned.
 struct MemberAnswer: Sendable {
     var status: Etcd.StatusResponse
-    /// What etcd's answer has no fields for.
+    /// Martlet's extensions to the status.
     var report: MemberDetails
-    /// Nil if it doesn't tell the time.
+    /// Nil if the member does not report its time.
     var clock: ClockReading?
-    /// Why it serves no linearizable reads; nil if it does.
+    /// Why a linearizable read failed; nil if it succeeded.
     var readFailure: String?
-    /// Entries that others had committed before it was asked, and that it hasn't applied.
+    /// The number of entries that were committed before the examination and that it has not
+    /// applied.
     var missingEntries: UInt64 = 0
-    /// Nil if it doesn't say.
+    /// Nil if the alarms could not be listed.
     var alarms: [Etcdserverpb_AlarmMember]?
 }
 
-/// A clock as it is seen from here.
+/// A member's clock, compared with the local one.
 struct ClockReading: Equatable, Sendable {
-    /// How far it is ahead of this machine's, in microseconds.
+    /// How far it is ahead of the local clock.
     var leadMicroseconds: Int64
-    /// How far that may be off: half of the time that question and answer took together.
+    /// The uncertainty, which is half of the request's latency.
     var errorMicroseconds: Int64
 
     /// - Parameters:
-    ///   - told: what the member's clock said.
-    ///   - asked: what this machine's said when it was asked.
-    ///   - took: how long the answer took.
+    ///   - memberTime: the member's clock, in microseconds.
+    ///   - requestTime: the local clock when the request was sent.
+    ///   - latency: the duration of the request.
     init(told: UInt64, asked: UInt64, took: Duration) {
         let half = TimeParts.nanoseconds(took) / 2_000
         leadMicroseconds = Int64(clamping: told) - Int64(clamping: asked) - half

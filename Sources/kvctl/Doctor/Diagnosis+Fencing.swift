@@ -74,7 +74,7 @@ extension Diagnosis {
                 check: .fencing, verdict: .wrong,
                 text: "\(Self.name(old)) at \(old.url) is fenced, but its members still run",
                 remedies: [Self.backup(of: old)]
-                    + Self.stop(old, if: "the restored cluster is to replace it"))
+                    + Self.stop(old, if: "to replace it with the restored cluster"))
         }
     }
 
@@ -109,7 +109,7 @@ extension Diagnosis {
         """
     }
 
-    /// What a restored cluster has yet to fence.
+    /// The members of the source cluster that a restored cluster has not fenced yet.
     var fencing: [Finding] {
         var seen: Set<String> = []
         return present.flatMap { member, answer in
@@ -133,7 +133,7 @@ extension Diagnosis {
                 Self.retirement(on: (try? ServerAddress(old.peerURL))?.host),
                 Remedy(
                     "sudo rm \(plan) && \(Self.restartCommand)", on: sender.host,
-                    if: "all unconfirmed members are gone for good"),
+                    if: "if all unconfirmed members are permanently gone"),
             ])
     }
 
@@ -143,7 +143,7 @@ extension Diagnosis {
         Remedy(
             disableCommand, on: host,
             if: """
-                the restored cluster is to replace its source; clients lose the writes that the \
+                to replace the source with the restored cluster; clients lose the writes that the \
                 source acknowledged after the restored state
                 """)
     }

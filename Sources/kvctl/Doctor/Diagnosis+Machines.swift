@@ -3,16 +3,16 @@ import EtcdMessages
 import EtcdWire
 import KVClient
 
-/// What members say of their store and their machines.
+/// Checks of the store and of the members' machines.
 extension Diagnosis {
-    /// Writes that take longer than this to the disk are felt by clients; etcd warns from there on, too.
+    /// Clients notice syncs slower than this. etcd warns at the same threshold.
     static let slowSyncMicroseconds: UInt64 = 100_000
-    /// The log's next segments need this much, whatever the data's size.
+    /// The disk space that the next log segments need, regardless of the data size.
     static let logRoomBytes: UInt64 = 128 << 20
-    /// Clocks further apart make times useless for comparing what happened where. Nothing else depends
-    /// on them.
+    /// A larger clock skew makes timestamps of different members hard to compare. Correctness does
+    /// not depend on clocks.
     static let clockToleranceMicroseconds: Int64 = 1_000_000
-    /// Of the open files that clients may take, in percent.
+    /// The percentage of the client file descriptor limit at which the check fails.
     static let crowdedPercent: UInt64 = 80
 
     // MARK: - The store
@@ -22,38 +22,39 @@ extension Diagnosis {
     }
 
     var space: Finding {
-        guard let status = newest?.status else { return unknown(.space, "nobody answers") }
+        guard let status = newest?.status else { return unknown(.space, "no member responds") }
         let report = SpaceReport(status)
         guard let quota = report.quotaBytes, let percent = report.percent(report.usedBytes) else {
             let used = Printer.size(report.usedBytes)
             return report.isQuotaKnown
                 ? ok(.space, "\(used) in use, and no quota")
-                : unknown(.space, "\(used) in use; the quota isn't told")
+                : unknown(.space, "\(used) in use; the server does not report its quota")
         }
         let text = "\(percent)% of the quota of \(Printer.size(quota)) in use"
-        // History yields by itself.
+        // Exclude the revision history, which is compacted automatically when space is short.
         let lasting = report.historyBytes.map { report.usedBytes - $0 } ?? report.usedBytes
         guard let lastingPercent = report.percent(lasting),
             lastingPercent >= SpaceReport.fullPercent
         else { return ok(.space, text) }
-        let compaction = Remedy("kvctl compaction \(report.revision)", if: "history may go")
+        let compaction = Remedy(
+            "kvctl compaction \(report.revision)", if: "if the revision history can be discarded")
         let share = report.historyBytes == nil ? "" : ", \(lastingPercent)% by keys and leases"
         return Finding(
             check: .space, verdict: .wrong, text: text + share,
-            remedies: [Remedy("kvctl space", if: "it names the deletions that free most")]
+            remedies: [Remedy("kvctl space", if: "lists the deletions that free the most space")]
                 + (report.historyBytes == nil ? [compaction] : []))
     }
 
     var alarms: [Finding] {
         let told = present.compactMap(\.answer.alarms)
-        guard !told.isEmpty else { return [unknown(.alarms, "no member tells")] }
+        guard !told.isEmpty else { return [unknown(.alarms, "no member reports its alarms")] }
         var found: [Finding] = []
         for alarm in told.joined() {
             let member = cluster.members.first { $0.member.id == alarm.memberID }
             let finding = finding(alarm.alarm, member)
             if !found.contains(finding) { found.append(finding) }
         }
-        return found.isEmpty ? [ok(.alarms, "none is on")] : found
+        return found.isEmpty ? [ok(.alarms, "no alarm is active")] : found
     }
 
     private func finding(_ alarm: Etcdserverpb_AlarmType, _ member: MemberState?) -> Finding {
@@ -62,11 +63,12 @@ extension Diagnosis {
             remedies: [Remedy("kvctl alarm disarm")])
         switch alarm {
         case .corrupt:
-            finding.text = "CORRUPT: its data differs from that of the others"
+            finding.text = "CORRUPT: its data has diverged from the other members"
             if let member {
                 finding.remedies = [
                     Remedy("sudo systemctl stop martlet", on: member.host),
-                    Remedy("kvctl member replace \(member.name.shellQuoted)", if: "it is stopped"),
+                    Remedy(
+                        "kvctl member replace \(member.name.shellQuoted)", if: "after stopping it"),
                 ]
             } else {
                 finding.text = "CORRUPT: two members differ, and no majority shows which is right"
@@ -74,16 +76,16 @@ extension Diagnosis {
                     Remedy(
                         "kvctl member resync NAME",
                         if:
-                            "no further member can start, and the trusted one leads; NAME's data is lost"
+                            "if no further member can start and the trusted one is the leader; NAME's data is lost"
                     )
                 ]
             }
         case .nospace:
-            finding.text = "NOSPACE: writes that need space are refused"
+            finding.text = "NOSPACE: writes that need space are rejected"
             if space.verdict == .wrong {
-                finding.remedies = [Remedy("kvctl space", if: "it says what frees space")]
+                finding.remedies = [Remedy("kvctl space", if: "shows how to free space")]
             }
-        case .none, .UNRECOGNIZED: finding.text = "\(alarm) is on"
+        case .none, .UNRECOGNIZED: finding.text = "\(alarm) is active"
         }
         return finding
     }
@@ -105,38 +107,38 @@ extension Diagnosis {
                     Finding(
                         check: .disks, verdict: .wrong, member: member.name,
                         text: """
-                            has \(Printer.size(Int64(clamping: free))) left on its disk, and may need \
+                            has \(Printer.size(Int64(clamping: free))) of free disk space, but may need \
                             \(Printer.size(Int64(clamping: needed))) for its log and a snapshot
                             """,
                         remedies: [
                             Remedy(
                                 "sudo du -xh \"$(stat -c %m \(directory))\" | sort -h | tail -n 20",
-                                on: member.host, if: "it shows what to remove; nothing of Martlet's"
+                                on: member.host, if: "lists large files; do not remove Martlet's"
                             )
                         ]))
             }
         }
         let silent = present.filter { $0.answer.report.freeDiskBytes == nil }.map(\.state)
         let slowest = present.compactMap(\.answer.report.syncMicroseconds).max()
-        let text = slowest.map { "written to in \(Self.time($0)) or less" }
+        let text = slowest.map { "sync latency is at most \(Self.time($0))" }
         return summary(
             .disks, wrong, silent: silent,
-            "all have room; " + (text ?? "nothing was written lately"))
+            "all have enough free space; " + (text ?? "no recent writes"))
     }
 
-    /// A leader in this state hands over by itself, so no remedy moves the leadership.
+    /// A leader with a stalled disk transfers leadership automatically, so no remedy does that.
     private func stalledDisk(of member: MemberState) -> Finding {
         var remedies: [Remedy] = [
             Remedy(
                 "sudo dmesg --level=err,warn | tail -n 20", on: member.host,
-                if: "it shows device and file system errors")
+                if: "shows device and file system errors")
         ]
         // Only a majority without this member can replace it.
         if member.member.isLearner || cluster.members.count(where: { !$0.member.isLearner }) > 2 {
             remedies.append(
                 Remedy(
                     "kvctl member replace \(member.name.shellQuoted)",
-                    if: "the disk does not recover, and the member is stopped"))
+                    if: "if the disk does not recover, and the member is stopped"))
         }
         return Finding(
             check: .disks, verdict: .wrong, member: member.name,
@@ -146,9 +148,11 @@ extension Diagnosis {
 
     private func slowDisk(of member: MemberState, _ sync: UInt64) -> Finding {
         var remedies = [
-            Remedy("sudo iotop -obn 3", on: member.host, if: "it shows who else uses the disk")
+            Remedy(
+                "sudo iotop -obn 3", on: member.host,
+                if: "shows the other processes that use the disk")
         ]
-        // Writes wait for the leader's disk and the quickest of the others.
+        // A commit waits for the leader's disk and the fastest follower's.
         let successor = present.first { other, answer in
             other.member.id != member.member.id && !other.member.isLearner
                 && answer.readFailure == nil && !answer.report.isDiskStalled
@@ -157,12 +161,12 @@ extension Diagnosis {
         if member.isLeader, let successor {
             let id = String(successor.state.member.id, radix: 16)
             remedies.insert(
-                Remedy("kvctl move-leader \(id)", if: "writes are to be quick again at once"),
+                Remedy("kvctl move-leader \(id)", if: "to restore write latency immediately"),
                 at: 0)
         }
         return Finding(
             check: .disks, verdict: .wrong, member: member.name,
-            text: "needs \(Self.time(sync)) to write to its disk", remedies: remedies)
+            text: "its disk is slow: a sync takes \(Self.time(sync))", remedies: remedies)
     }
 
     var memory: [Finding] {
@@ -199,7 +203,8 @@ extension Diagnosis {
 
     var clocks: [Finding] {
         let readings = present.compactMap { member, answer in answer.clock.map { (member, $0) } }
-        // Most are right. Of an even number this machine's own clock decides, which leads by nothing.
+        // Trust the median. With an even number of members, the local clock (offset 0) breaks the
+        // tie.
         var leads = readings.map(\.1.leadMicroseconds)
         if leads.count % 2 == 0 { leads.append(0) }
         let right = leads.sorted()[leads.count / 2]
@@ -216,7 +221,7 @@ extension Diagnosis {
         }
         return summary(
             .clocks, wrong, silent: present.filter { $0.answer.clock == nil }.map(\.state),
-            "all agree")
+            "all clocks are in sync")
     }
 
     var versions: [Finding] {
@@ -264,7 +269,7 @@ extension Diagnosis {
             let settings = "/etc/systemd/system/martlet.service.d"
             return Finding(
                 check: .files, verdict: .wrong, member: member.name,
-                text: "has \(open) files open, and turns clients away from \(most) on",
+                text: "has \(open) open files, and rejects new clients at \(most)",
                 remedies: [
                     Remedy(
                         """
@@ -277,7 +282,7 @@ extension Diagnosis {
         return summary(
             .files, wrong,
             silent: present.filter { $0.answer.report.openFiles == nil }.map(\.state),
-            "far from every limit")
+            "all members are well below their open file limit")
     }
 
     private func unknown(_ check: Finding.Check, _ text: String) -> Finding {

@@ -2,7 +2,7 @@ import ClientCommand
 import KVClient
 import Settings
 
-/// Members that are stopped, cut off, starting, or that reject this client.
+/// Members that are stopped, partitioned, starting, or that reject this client.
 extension Diagnosis {
     var nobodyAnswers: Finding {
         let ports: [ClosedPort] = cluster.strayEndpoints
@@ -15,7 +15,7 @@ extension Diagnosis {
             }
         }
         let state: String =
-            Self.runningState(ports).map { "a member \($0)" } ?? "no endpoint answers"
+            Self.runningState(ports).map { "a member \($0)" } ?? "no endpoint responds"
         return Finding(
             check: .quorum, verdict: .wrong, text: "\(state) (\(Self.causes(ports)))",
             remedies: remedies)
@@ -25,13 +25,13 @@ extension Diagnosis {
         let wrong: [Finding] = cluster.members.compactMap { member in
             member.answer.map { impairment(of: member, $0) } ?? absence(of: member)
         }
-        return wrong.isEmpty ? [ok(.members, "all answer")] : wrong
+        return wrong.isEmpty ? [ok(.members, "all members respond")] : wrong
     }
 
-    /// What to do about a member that has not answered.
+    /// The remedies for a member that does not respond.
     func revival(of member: MemberState) -> [Remedy] {
         let obstacle = member.closedClientURLs.map(\.obstacle).max() ?? .noConnection
-        // A process that hangs or waits still has its peer port.
+        // A frozen or waiting process still has its peer port open.
         let isRunning: Bool = member.closedPeerURLs.isEmpty
         if member.member.clientUrls.isEmpty, isRunning {
             return Self.remedies(for: .starting, on: member.host)
@@ -45,17 +45,17 @@ extension Diagnosis {
         switch obstacle {
         case .noConnection: [Remedy(startCommand, on: host)]
         case .silence: [Remedy(restartCommand, on: host)]
-        case .otherMember: [Remedy(logCommand, on: host, if: "it shows which member runs there")]
+        case .otherMember: [Remedy(logCommand, on: host, if: "shows which member runs there")]
         case .handshake:
             [
                 Remedy(
                     "kvctl doctor --cacert CA_FILE --cert CERT_FILE --key KEY_FILE",
                     if:
-                        "it uses TLS; begin its endpoint with https:// if so, and with http:// if not"
+                        "if it uses TLS; its endpoint needs https:// with TLS and http:// without"
                 ),
-                Remedy(logCommand, on: host, if: "it shows what it rejects or waits for"),
+                Remedy(logCommand, on: host, if: "shows what it rejects or waits for"),
             ]
-        case .starting: [Remedy(logCommand, on: host, if: "it shows what it waits for")]
+        case .starting: [Remedy(logCommand, on: host, if: "shows what it waits for")]
         case .login: [Remedy("kvctl doctor --user root", if: "or another user, with its password")]
         }
     }
@@ -87,29 +87,30 @@ extension Diagnosis {
                 or belongs to another cluster; add its client URL to --endpoints
                 """
         } else if member.member.clientUrls.isEmpty {
-            finding.text = "has never started, or not told yet where clients reach it"
+            finding.text = "has never started, or has not published its client URLs yet"
             let id = String(member.member.id, radix: 16)
             finding.remedies.append(
-                Remedy("kvctl member remove \(id)", if: "it was added by mistake"))
+                Remedy("kvctl member remove \(id)", if: "if it was added by mistake"))
         } else {
             let hint =
                 isPeerPortOpen
-                ? "; its peer port is open, so it hangs, or a firewall is between" : ""
+                ? "; its peer port is open, so it is frozen or a firewall blocks its client port"
+                : ""
             finding.text =
                 Self.runningState(member.closedClientURLs).map { "\($0) (\(causes))" }
-                ?? "doesn't answer (\(causes))\(hint)"
+                ?? "does not respond (\(causes))\(hint)"
             // Only a majority can replace a member.
             if isServing, member.closedClientURLs.allSatisfy({ $0.obstacle != .login }) {
                 finding.remedies.append(
                     Remedy(
                         "kvctl member replace \(member.name.shellQuoted)",
-                        if: "its disk or machine is lost"))
+                        if: "if its disk or machine is lost"))
             }
         }
         return finding
     }
 
-    /// A member that answers, but would not help if another one failed.
+    /// A member that responds, but could not take the place of a failed one in the quorum.
     private func impairment(of member: MemberState, _ answer: MemberAnswer) -> Finding? {
         // Other checks report these, with their own remedies.
         let isCorrupt: Bool = present.contains {
@@ -125,7 +126,7 @@ extension Diagnosis {
             return Finding(
                 check: .members, verdict: .wrong, member: member.name,
                 text: """
-                    answers, but is cut off from the quorum (\(failure)); check the network, \
+                    responds, but cannot reach the quorum (\(failure)); check the network, \
                     firewall and peer certificates between \(urls) and the other members
                     """, remedies: [Remedy(Self.logCommand, on: member.host)])
         }

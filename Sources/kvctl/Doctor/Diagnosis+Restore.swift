@@ -1,7 +1,8 @@
 import KVClient
 
 extension Diagnosis {
-    /// Conflicts between restored members, and restores that wait. Members give cause and remedy.
+    /// Conflicts between restored members, and restores that wait for a majority. The members
+    /// supply the cause and remedy.
     var restore: [Finding] {
         present.flatMap { member, answer in
             answer.status.restoreNotices.map {

@@ -2,16 +2,17 @@ import ClientCommand
 import EtcdWire
 import Settings
 
-/// Accounts that are not protected.
+/// Users with an empty password.
 extension Diagnosis {
     var users: [Finding] {
         let reports = present.compactMap(\.answer.report.emptyPasswordUsers)
         guard !reports.isEmpty else {
-            let text = "no member reports empty passwords; members do so to root, once scanned"
+            let text =
+                "no member has reported on empty passwords; they report only to root, after a scan"
             return [Finding(check: .users, verdict: .unknown, text: text)]
         }
         let names = Set(reports.joined()).sorted()
-        guard !names.isEmpty else { return [ok(.users, "none has an empty password")] }
+        guard !names.isEmpty else { return [ok(.users, "no user has an empty password")] }
         return [
             Finding(
                 check: .users, verdict: .wrong,

@@ -1,14 +1,15 @@
 import EtcdWire
 import KVClient
 
-/// Where the members are: whether each zone may fail, and whether the leader is well placed.
+/// Checks that the cluster survives the loss of any zone, and that the leader is well placed.
 extension Diagnosis {
-    /// A leader is far if its majority is twice as distant as another voter's, plus this.
+    /// A leader is distant if its round trip to a majority exceeds twice another voter's by this
+    /// margin.
     private static let farMarginMicroseconds: UInt64 = 10_000
 
     private var topology: Topology { Topology(cluster: cluster) }
 
-    /// Without zones, only a distant leader is worth a line.
+    /// Without zones, only a distant leader is reported.
     var zones: [Finding] {
         guard cluster.members.contains(where: { topology.zone(of: $0) != nil }) else {
             return distantLeader
@@ -69,8 +70,8 @@ extension Diagnosis {
             Finding(
                 check: .zones, verdict: .wrong, member: leader.name,
                 text: """
-                    leads \(Topology.milliseconds(own)) from its majority, which every write waits \
-                    for; from \(best.voter.name) it is \(Topology.milliseconds(best.microseconds))\(hold)
+                    the leader's round trip to a majority, which every write waits for, is \
+                    \(Topology.milliseconds(own)); from \(best.voter.name) it is \(Topology.milliseconds(best.microseconds))\(hold)
                     """,
                 remedies: [
                     Remedy("kvctl move-leader \(String(best.voter.member.id, radix: 16))"),

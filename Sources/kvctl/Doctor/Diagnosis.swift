@@ -3,7 +3,7 @@ import EtcdWire
 import KVClient
 import Settings
 
-/// Concludes from a cluster's state what is wrong with it, and what mends it. The part without I/O.
+/// Derives problems and their remedies from a cluster's state. Performs no I/O.
 struct Diagnosis {
     let cluster: ClusterState
 
@@ -35,32 +35,35 @@ struct Diagnosis {
         }
     }
 
-    // MARK: - Who is there
+    // MARK: - Quorum, ports and progress
 
     private var quorum: Finding {
         let voters = cluster.members.filter { !$0.member.isLearner }
         let needed = voters.count / 2 + 1
         let present = voters.filter { $0.answer != nil }
-        let count = "\(present.count) of \(voters.count) voters answer"
+        let count = "\(present.count) of \(voters.count) voters respond"
         if isServing {
-            let leader = cluster.members.first { $0.isLeader }.map { ", \($0.name) leads" } ?? ""
+            let leader =
+                cluster.members.first { $0.isLeader }.map { ", \($0.name) is the leader" } ?? ""
             let healthy: Int = present.count {
                 $0.answer?.readFailure == nil && $0.answer?.status.isLearner == false
             }
             let spare = max(healthy - needed, 0)
             return Finding(
                 check: .quorum, verdict: .ok,
-                text: "\(count)\(leader); \(spare == 0 ? "none" : "\(spare)") of these may fail")
+                text:
+                    "\(count)\(leader); tolerates \(spare == 0 ? "no" : "\(spare)") more \(spare == 1 ? "failure" : "failures")"
+            )
         }
         guard present.count >= needed else {
             return Finding(
                 check: .quorum, verdict: .wrong,
-                text: "\(count), and \(needed) are needed: nothing can be written",
+                text: "\(count), but the quorum is \(needed): writes are unavailable",
                 remedies: voters.filter { $0.answer == nil }.flatMap(revival) + [
                     Remedy(
                         "kvctl snapshot restore --help",
                         if:
-                            "a majority of the disks is lost; writes that its source lacks are lost too"
+                            "if a majority of the disks is lost; writes missing from the source are lost too"
                     )
                 ])
         }
@@ -68,22 +71,22 @@ struct Diagnosis {
         return Finding(
             check: .quorum, verdict: .wrong,
             text: """
-                \(count), but none serves (\(causes.joined(separator: "; "))): they don't reach one \
-                another, or are electing a leader right now
+                \(count), but none serves reads (\(causes.joined(separator: "; "))): they cannot reach \
+                each other, or an election is in progress
                 """,
-            remedies: [Remedy("kvctl doctor --watch", if: "it has just begun")]
+            remedies: [Remedy("kvctl doctor --watch", if: "if the outage has just started")]
                 + present.map { Remedy(Self.logCommand, on: $0.host) })
     }
 
-    /// Whether a member reads what a majority agrees on.
+    /// Whether any member serves linearizable reads.
     var isServing: Bool { present.contains { $0.answer.readFailure == nil } }
 
-    /// Ports of members that do answer: those of others are closed because they are down.
+    /// Checks the ports of responding members. A member that is down is reported by `members`.
     private var ports: [Finding] {
         var found: [Finding] = cluster.strayEndpoints.map { port in
             Finding(
                 check: .ports, verdict: .wrong,
-                text: "the endpoint \(port.url) isn't this cluster's: \(port.cause)",
+                text: "the endpoint \(port.url) does not belong to this cluster: \(port.cause)",
                 remedies: [Remedy("kvctl doctor --endpoints \(knownEndpoints)")])
         }
         for member in cluster.members {
@@ -93,7 +96,7 @@ struct Diagnosis {
                     Finding(
                         check: .ports, verdict: .wrong, member: member.name,
                         text: """
-                            sends clients to \(port.url), which doesn't lead to it from here: \
+                            advertises the client URL \(port.url), but is not reachable there from here: \
                             \(port.cause)
                             """,
                         remedies: [
@@ -101,10 +104,12 @@ struct Diagnosis {
                                 """
                                 sudoedit /etc/martlet/martlet.yaml && \(Self.restartCommand)
                                 """, on: member.host,
-                                if: "advertise-client-urls has to say where clients reach it")
+                                if: "set advertise-client-urls to an address that clients can reach"
+                            )
                         ]))
             }
-            // What can't be reached from here may well be from where the others are: then it keeps up.
+            // If the member is up to date, its peers can reach the port even though this machine
+            // cannot.
             let keepsUp = answer.status.leader != 0 && answer.missingEntries == 0
             for port in member.closedPeerURLs { found.append(closed(port, of: member, keepsUp)) }
         }
@@ -115,19 +120,20 @@ struct Diagnosis {
         guard !keepsUp else {
             return Finding(
                 check: .ports, verdict: .unknown, member: member.name,
-                text: "\(port.url) isn't open from here (\(port.cause)); the others do reach it")
+                text: "\(port.url) is unreachable from here (\(port.cause)), but its peers reach it"
+            )
         }
         let id = String(member.member.id, radix: 16)
         return Finding(
             check: .ports, verdict: .wrong, member: member.name,
-            text: "its peers don't reach it at \(port.url): \(port.cause)",
+            text: "its peers cannot reach it at \(port.url): \(port.cause)",
             remedies: [
                 Remedy(
                     "kvctl member update \(id) --peer-urls=http://HOST:PORT",
-                    if: "it listens elsewhere"),
+                    if: "if it listens at another address"),
                 Remedy(
                     "sudoedit /etc/martlet/martlet.yaml && \(Self.restartCommand)", on: member.host,
-                    if: "listen-peer-urls is wrong"),
+                    if: "if listen-peer-urls is wrong"),
             ])
     }
 
@@ -142,20 +148,20 @@ struct Diagnosis {
             guard member.answer?.report.isDiskStalled != true else {
                 return Finding(
                     check: .progress, verdict: .wrong, member: member.name,
-                    text: "lacks the last \(missing) entries, because its disk has stalled")
+                    text: "lags by \(missing) entries, because its disk has stalled")
             }
             return Finding(
                 check: .progress, verdict: .wrong, member: member.name,
-                text: "lacks the last \(missing) entries",
+                text: "lags by \(missing) entries",
                 remedies: [
-                    Remedy("kvctl doctor --watch", if: "it was started just now, and catches up"),
-                    Remedy(Self.restartCommand, on: member.host, if: "the number doesn't fall"),
+                    Remedy("kvctl doctor --watch", if: "if it has just started and is catching up"),
+                    Remedy(Self.restartCommand, on: member.host, if: "if the lag does not shrink"),
                 ])
         }
-        return wrong.isEmpty ? [ok(.progress, "all that answer have applied the same")] : wrong
+        return wrong.isEmpty ? [ok(.progress, "all responding members are up to date")] : wrong
     }
 
-    // MARK: - What commands there are
+    // MARK: - Shared commands and findings
 
     static let startCommand = "sudo systemctl start martlet"
     static let logCommand = "sudo journalctl -u martlet -n 50"
@@ -165,26 +171,27 @@ struct Diagnosis {
         Finding(check: check, verdict: .ok, text: text)
     }
 
-    /// What is wrong; or else who doesn't tell; or else that all is well.
+    /// Returns the problems, or else "unknown" if some members do not report the data, or else
+    /// "ok".
     func summary(
         _ check: Finding.Check, _ wrong: [Finding], silent: [MemberState], _ text: String
     ) -> [Finding] {
         if !wrong.isEmpty { return wrong }
         guard silent.isEmpty else {
             let names = silent.map(\.name).joined(separator: ", ")
-            return [Finding(check: check, verdict: .unknown, text: "\(names) can't tell")]
+            return [Finding(check: check, verdict: .unknown, text: "not reported by \(names)")]
         }
         return [ok(check, text)]
     }
 
-    /// Members that answer.
+    /// The members that respond.
     var present: [(state: MemberState, answer: MemberAnswer)] {
         cluster.members.compactMap { member in member.answer.map { (member, $0) } }
     }
 }
 
 extension MemberState {
-    /// How people call it.
+    /// The member's name, or its ID if it has never started.
     var name: String { member.name.isEmpty ? String(member.id, radix: 16) : member.name }
 
     /// The machine it runs on.

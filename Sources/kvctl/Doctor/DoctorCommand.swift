@@ -32,7 +32,8 @@ struct DoctorCommand: AsyncParsableCommand {
         var progress = ProgressLine()
         var last: [Finding]?
         while true {
-            progress.show(last == nil ? "asking the members" : "looking again until all is well")
+            progress.show(
+                last == nil ? "querying the members" : "waiting for the cluster to be healthy")
             var findings = Diagnosis(cluster: await examiner.examine()).findings
             for index in findings.indices {
                 for place in findings[index].remedies.indices {
@@ -53,7 +54,7 @@ struct DoctorCommand: AsyncParsableCommand {
             guard watch else {
                 progress.finish()
                 throw CommandFailure(
-                    wrongCount == 1 ? "one thing is wrong" : "\(wrongCount) things are wrong")
+                    "found \(Words.count(wrongCount, "problem"))")
             }
             try await Task.sleep(for: Self.pause)
         }

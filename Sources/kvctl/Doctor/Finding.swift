@@ -1,6 +1,6 @@
-/// What one look at a cluster has shown about one thing.
+/// One result of a `kvctl doctor` check.
 struct Finding: Equatable {
-    /// What is looked at, in the order in which it is told.
+    /// The checks, in output order.
     enum Check: String, CaseIterable {
         case quorum, members, ports, progress, alarms, space, disks, clocks, versions, files
         case users, memory
@@ -9,29 +9,29 @@ struct Finding: Equatable {
 
     enum Verdict: String {
         case ok, wrong
-        /// A member doesn't tell: it is an older one, or etcd. That is no fault.
+        /// An older member or etcd does not report the data. This is not a failure.
         case unknown
     }
 
     var check: Check
     var verdict: Verdict
-    /// The member that it is about; empty if it is about all.
+    /// The affected member; empty for the whole cluster.
     var member = ""
     var text: String
     var remedies: [Remedy] = []
 
-    /// Whether both say that the same is so, be it in other numbers.
+    /// Whether both have the same check, verdict and member. The texts may differ in their numbers.
     func isSame(as other: Finding) -> Bool {
         (check, verdict, member) == (other.check, other.verdict, other.member)
     }
 }
 
-/// A command that mends what is wrong.
+/// A command that fixes or investigates a problem.
 struct Remedy: Equatable {
-    /// The machine to run it on; nil where kvctl runs.
+    /// The machine to run it on; nil for the local one.
     var host: String?
     var command: String
-    /// When it is the right one, if there are several.
+    /// When to use the command, or what it shows.
     var condition = ""
 
     init(_ command: String, on host: String? = nil, if condition: String = "") {

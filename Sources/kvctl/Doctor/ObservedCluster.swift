@@ -3,11 +3,11 @@ import EtcdWire
 import KVClient
 import Settings
 
-/// The members that respond with one cluster ID. Revisions say nothing about which of two
-/// clusters is the right one: any restore raises them, also a mistaken one.
+/// The members that respond with one cluster ID. Revisions cannot identify the right one of two
+/// clusters, because any restore raises them, even a mistaken one.
 struct ObservedCluster: Sendable {
     let id: UInt64
-    /// As listed by the member that has applied most.
+    /// The member list of the most up-to-date member.
     var members: [Etcd.Member]
     /// One for each member that responds; never empty.
     var responders: [(endpoint: Endpoint, answer: MemberAnswer)]

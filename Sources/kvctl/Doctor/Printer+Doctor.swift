@@ -10,7 +10,7 @@ extension Printer {
                     ("findings", .array(findings.map(Self.json))),
                 ]))
         case .table:
-            var table = Table(["CHECK", "RESULT", "MEMBER", "WHAT", "WHAT MENDS IT"])
+            var table = Table(["CHECK", "RESULT", "MEMBER", "FINDING", "REMEDY"])
             for finding in findings {
                 table.add([
                     finding.check.rawValue, finding.verdict.rawValue, finding.member, finding.text,

@@ -3,13 +3,13 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Asks a client port that failed a gRPC handshake for `/readyz`, which a member serves while it
-/// is starting or waiting for its peers.
+/// Requests `/readyz` from a client port that failed a gRPC handshake. A member serves that path
+/// while it is starting or waiting for its peers.
 enum ReadinessProbe {
     enum Outcome: Equatable {
         case noConnection
         case silent
-        /// The port reacts, and gives no reason.
+        /// The port responds or closes the connection, but gives no reason.
         case open
         case starting(reason: String)
     }

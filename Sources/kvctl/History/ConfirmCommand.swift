@@ -19,7 +19,13 @@ struct ConfirmCommand: AsyncParsableCommand {
     var id: LeaseText?
 
     @Flag(help: "Revert the change now.")
-    var takeBack = false
+    var revert: Bool = false
+
+    /// The former name of `--revert`.
+    @Flag(help: .hidden)
+    var takeBack: Bool = false
+
+    private var reverts: Bool { revert || takeBack }
 
     @OptionGroup var reason: ReasonOption
 
@@ -28,14 +34,15 @@ struct ConfirmCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient(reason: reason)
         guard let id else {
-            guard !takeBack else {
-                throw CommandFailure.usage("which change? kvctl confirm lists what waits")
+            guard !reverts else {
+                throw CommandFailure.usage(
+                    "--revert requires an ID; kvctl confirm lists the pending changes")
             }
             return try await list(client)
         }
         do {
             try await writing(check: "kvctl confirm") { () throws(KVClientError) in
-                if takeBack {
+                if reverts {
                     _ = try await client.leaseRevoke(id.id)
                 } else {
                     try await client.cancelLastWill(of: id.id)
@@ -44,25 +51,29 @@ struct ConfirmCommand: AsyncParsableCommand {
         } catch let error as KVClientError where error.kind == .refused(.notFound) {
             throw await Self.explained(error, id, client, globals.printer)
         }
-        // Revoking only tidies up, and would delete attached keys. The lease expires anyway.
-        if !takeBack, (try? await client.leaseTimeToLive(id.id, keys: true))?.keys.isEmpty == true {
+        // Revoking is only cleanup, and would delete attached keys. The lease expires anyway.
+        if !reverts, (try? await client.leaseTimeToLive(id.id, keys: true))?.keys.isEmpty == true {
             _ = try? await client.leaseRevoke(id.id)
         }
-        let outcome = takeBack ? "taken back" : "confirmed"
+        // Scripts match the JSON value, so it keeps its released spelling.
+        let outcome = reverts ? "taken back" : "confirmed"
         Output.write(
             globals.printer.result(
-                outcome, [("lease", .string(LeaseText.hex(id.id))), ("outcome", .string(outcome))]))
+                reverts ? "reverted" : outcome,
+                [("lease", .string(LeaseText.hex(id.id))), ("outcome", .string(outcome))]))
     }
 
-    /// Who comes too late is told what became of the change.
+    /// Explains the outcome of a change that can no longer be confirmed.
     private static func explained(
         _ error: KVClientError, _ id: LeaseText, _ client: KVClient, _ printer: Printer
     ) async -> any Error {
         guard let wills = try? await client.lastWills() else { return error }
         guard let ended = wills.ended.last(where: { $0.lease == id.id }) else {
-            return CommandFailure("no change has the ID \(id); kvctl confirm lists those that wait")
+            return CommandFailure(
+                "no change has the ID \(id); kvctl confirm lists the pending changes")
         }
-        return CommandFailure("too late: \(printer.outcome(ended)); kvctl confirm lists more")
+        return CommandFailure(
+            "too late: \(printer.outcome(ended)); kvctl confirm lists recent outcomes")
     }
 
     private func list(_ client: KVClient) async throws {
@@ -73,6 +84,6 @@ struct ConfirmCommand: AsyncParsableCommand {
             if left >= 0 { secondsLeft[will.lease] = left }
         }
         Output.write(globals.printer.wills(wills, secondsLeft: secondsLeft))
-        if wills.pending.isEmpty { Output.note("kvctl: nothing waits for a confirmation") }
+        if wills.pending.isEmpty { Output.note("kvctl: no change is awaiting confirmation") }
     }
 }

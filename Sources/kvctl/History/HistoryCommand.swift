@@ -50,7 +50,7 @@ struct HistoryCommand: AsyncParsableCommand {
             for range in ranges.dropFirst() { past.add(try await Past.read(client, range)) }
             if past.compactedRevision > 0, globals.writeOut != .json {
                 Output.note(
-                    "kvctl: before revision \(past.compactedRevision) only what people changed is known"
+                    "kvctl: revisions before \(past.compactedRevision) are compacted; only manual changes are retained"
                 )
             }
             Output.write(globals.printer.history(past, namesKeys: prefix))
@@ -58,9 +58,9 @@ struct HistoryCommand: AsyncParsableCommand {
                 await SlashHint.note(for: key.rawBytes, client)
                 throw CommandFailure(
                     prefix
-                        ? "the store knows nothing of keys \"\(key)\""
-                        : "the store knows nothing of a key \"\(key)\"; with --prefix it shows all that begin "
-                            + "like this")
+                        ? "no history for keys with the prefix \"\(key)\""
+                        : "no history for the key \"\(key)\"; add --prefix to include the keys under it"
+                )
             }
         }
     }
@@ -89,7 +89,7 @@ struct HistoryCommand: AsyncParsableCommand {
         func validate() throws {
             guard KeptVersions.allowed.contains(versions) else {
                 throw ValidationError(
-                    "--versions is a number from \(KeptVersions.allowed.lowerBound) to "
+                    "--versions must be from \(KeptVersions.allowed.lowerBound) to "
                         + "\(KeptVersions.allowed.upperBound)")
             }
         }
@@ -106,7 +106,9 @@ struct HistoryCommand: AsyncParsableCommand {
                     try await client.delete(request)
                 }
                 guard answer.deleted > 0 else {
-                    throw CommandFailure("there is no such prefix; kvctl history keep lists them")
+                    throw CommandFailure(
+                        "no retention is configured for this prefix; kvctl history keep lists the prefixes"
+                    )
                 }
                 return Output.write(globals.printer.done("OK", answer.header))
             }

@@ -2,7 +2,7 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 
-/// What one manual command changed: one revision, or several if it wrote in batches.
+/// The changes of one manual command: one revision, or several if it wrote in batches.
 struct ManualChange {
     /// Batches of one command are at most this far apart.
     private static let batchGapMilliseconds: Int64 = 10_000
@@ -29,7 +29,7 @@ struct ManualChange {
         changes.filter { !$0.kv.key.starts(with: ReservedKeys.rollouts) }
     }
 
-    /// The latest one that changed a value in these ranges; nil if none is retained.
+    /// The latest manual change of a value in these ranges; nil if none is retained.
     static func latest(
         in ranges: [KeyRange], _ client: KVClient
     ) async throws(KVClientError) -> ManualChange? {

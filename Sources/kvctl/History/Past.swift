@@ -1,50 +1,52 @@
 import FoundationEssentials
 import KVClient
 
-/// The changes of some keys, as far as anybody knows them.
+/// The known changes of some keys, merged from the revision history and the change history.
 struct Past {
-    /// A change and what it replaced.
+    /// A change, and the value that it replaced.
     struct Change {
         var pair: Etcd.KeyValue
         var before: Data?
-        /// Who made it; nil for a program's that nobody asked to keep.
+        /// The author and reason; nil for an automatic change that the change history does not
+        /// retain.
         var note: Etcd.ChangeNote?
-        /// The revision of what it replaced, where that is kept.
+        /// The revision of the replaced value, if it is recorded.
         fileprivate var previousRevision: Int64?
 
         var isDeletion: Bool { pair.version == 0 }
-        /// Whether it replaced something that nobody kept.
+        /// Whether the replaced value is no longer available.
         var hasUnknownPast: Bool { before == nil && pair.version != 1 }
     }
 
     /// Oldest first.
     private(set) var changes: [Change] = []
-    /// What programs changed before this revision is compacted; 0 if nothing is.
+    /// Automatic changes before this revision are compacted; 0 if there was no compaction.
     private(set) var compactedRevision: Int64
     let revision: Int64
 
-    /// Puts together what the store's history says, and what is kept beyond it.
+    /// Reads both histories of a range.
     static func read(_ client: KVClient, _ range: KeyRange) async throws -> Past {
         let history = try await client.history(of: range)
         let kept: KeptChanges
         do throws(KVClientError) {
             kept = try await client.keptChanges(range)
         } catch {
-            // Another server than Martlet keeps nothing.
+            // Servers other than Martlet have no change history.
             guard error.kind == .refused(.unimplemented) else { throw error }
             kept = KeptChanges()
         }
         return Past(history, kept)
     }
 
-    /// Whether nothing was between the two: programs may have changed the key.
+    /// Whether `change` directly follows `old`. Compacted automatic changes may have come between
+    /// them.
     private func follows(_ change: Change, _ old: Etcd.KeyValue) -> Bool {
         old.modRevision >= compactedRevision || change.previousRevision == old.modRevision
             || (change.pair.createRevision == old.createRevision
                 && change.pair.version == old.version + 1)
     }
 
-    /// The changes of other keys as well.
+    /// Merges the changes of another range.
     mutating func add(_ other: Past) {
         changes = (changes + other.changes).sorted { $0.pair.modRevision < $1.pair.modRevision }
         compactedRevision = max(compactedRevision, other.compactedRevision)

@@ -96,7 +96,7 @@ struct RollbackCommand: AsyncParsableCommand {
         let present = try await reader.state(at: .revision(reader.revision))
         let whole = StateDifference(from: present, to: target)
         let difference = whole.withoutLeased
-        // In JSON the answer is what was done.
+        // JSON output has only the result, without the diff.
         if globals.writeOut != .json || dryRun {
             Output.write(globals.printer.difference(difference))
         }
@@ -105,7 +105,7 @@ struct RollbackCommand: AsyncParsableCommand {
             let names = leased.sorted { $0.lexicographicallyPrecedes($1) }.prefix(5)
                 .map(globals.printer.cell).joined(separator: ", ")
             Output.note(
-                "kvctl: left alone, as leases decide about them: \(names)"
+                "kvctl: skipped keys that are attached to a lease: \(names)"
                     + (leased.count > 5 ? " and \(leased.count - 5) more" : ""))
         }
         guard !difference.items.isEmpty else {
@@ -119,15 +119,15 @@ struct RollbackCommand: AsyncParsableCommand {
         try change.check(keyCount: difference.items.count)
         guard !dryRun else {
             return Output.note(
-                "kvctl: nothing was changed; without --dry-run "
-                    + "\(Words.count(difference.items.count, "key")) would be"
+                "kvctl: dry run; nothing was changed, but "
+                    + "\(Words.count(difference.items.count, "key")) would be rolled back"
             )
         }
         let writer = try await ChangeWriter(client, change)
         let revision = try await RollbackPlan(difference.items).carryOut(writer, globals)
         Output.write(
             globals.printer.awaitingConfirmation(of: writer).result(
-                "\(Words.count(difference.items.count, "key")) as at revision \(target.revision) again",
+                "rolled back \(Words.count(difference.items.count, "key")) to revision \(target.revision)",
                 Self.json(revision: revision, changed: difference.items.count)))
         writer.tellHowToKeep(globals)
     }

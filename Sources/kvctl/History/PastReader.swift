@@ -4,14 +4,14 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// A key, or a folder with all that is in it, as people name it.
+/// A command's KEY argument, which covers a key and the keys under it.
 struct Subtree: Equatable {
     let text: String
-    /// Whether it is the key alone.
+    /// Whether it covers only the key itself.
     var isKey = false
 
-    /// `config` is the key of that name and all keys below `config/`; what ends with another character than a
-    /// letter or a digit is the beginning of keys.
+    /// `config` covers that key and all keys under `config/`. An argument that does not end in a
+    /// letter or digit is a plain prefix.
     var ranges: [KeyRange] {
         guard !isKey else { return [.key(text.rawBytes)] }
         let prefix = FolderPrefix(text.rawBytes)
@@ -19,18 +19,18 @@ struct Subtree: Equatable {
     }
 }
 
-/// What a key was at some moment.
+/// The state of a key at a past revision.
 enum PastValue: Equatable {
     case absent
     case value(Etcd.KeyValue)
-    /// A program has changed the key since, and nobody kept what it was.
+    /// An automatic change has replaced the value, and it was not retained.
     case unknown
 
-    /// Finds out what a key was at a revision whose history is compacted.
+    /// Reconstructs a key's state at a compacted revision.
     ///
     /// - Parameters:
-    ///   - changes: those of the key that are kept, newest first.
-    ///   - present: what the key is now.
+    ///   - changes: the key's change history, newest first.
+    ///   - present: the key's current state.
     init(
         at revision: Int64, _ changes: some BidirectionalCollection<Etcd.KeptChange>,
         present: Etcd.KeyValue?
@@ -49,27 +49,28 @@ enum PastValue: Equatable {
             return
         }
         guard let present else {
-            // What was deleted stayed so, and what wasn't is gone: since when, nobody knows.
+            // A recorded deletion still holds. Otherwise the key was deleted at an unknown
+            // revision.
             self = earlier?.kv.version == 0 ? .absent : .unknown
             return
         }
         self = Self.value(between: earlier, and: present)
     }
 
-    /// A program has changed the key since the last change that is kept.
+    /// The state between a recorded change and a later, unrecorded one.
     private static func value(
         between earlier: Etcd.KeptChange?, and next: Etcd.KeyValue
     ) -> PastValue {
-        // A key that was deleted may have been there again for a while.
+        // A deleted key may have been recreated and deleted again.
         guard let earlier, earlier.kv.version > 0 else { return .unknown }
-        // Nothing was between the two.
+        // The recorded value is valid only if `next` directly replaced it.
         let isNext =
             next.createRevision == earlier.kv.createRevision
             && next.version == earlier.kv.version + 1
         return isNext ? .value(earlier.kv) : .unknown
     }
 
-    /// A kept change says what it replaced.
+    /// The state before a recorded change, which records the value that it replaced.
     private static func value(
         at revision: Int64, between earlier: Etcd.KeptChange?, and later: Etcd.KeptChange
     ) -> PastValue {
@@ -81,7 +82,7 @@ enum PastValue: Equatable {
             } else if let earlier, earlier.kv.modRevision == later.previousRevision {
                 earlier.kv.version > 0 ? .value(earlier.kv) : .absent
             } else {
-                // It replaced a deletion, or something that it says nothing of.
+                // The change created the key, or its previous value was not retained.
                 later.kv.version == 1 ? .absent : .unknown
             }
         default: later.hasPrevKv ? value(between: earlier, and: later.prevKv) : .unknown
@@ -89,18 +90,18 @@ enum PastValue: Equatable {
     }
 }
 
-/// Reads what keys were: from the store's own history where that isn't compacted, otherwise from what it keeps
-/// of people's changes.
+/// Reads past states of keys: from the revision history, or from the change history if the revision
+/// is compacted.
 struct PastReader {
     private static let pageKeys: Int64 = 1_000
 
     private let client: KVClient
     private let subtree: Subtree
-    /// Those of its ranges that the caller may read.
+    /// The subtree's ranges that the caller may read.
     private let ranges: [KeyRange]
-    /// What the keys are now.
+    /// The current state of the keys.
     private(set) var present: [Data: Etcd.KeyValue] = [:]
-    /// The revision at which that was read.
+    /// The revision at which `present` was read.
     private(set) var revision: Int64 = 0
     private var kept: KeptChanges?
 
@@ -110,14 +111,14 @@ struct PastReader {
         present = try await pairs(at: revision)
     }
 
-    /// Those of the ranges that the caller may read, and the store's revision.
+    /// Returns the ranges that the caller may read, and the store's revision.
     static func readable(
         _ ranges: [KeyRange], by client: KVClient
     ) async throws(KVClientError) -> ([KeyRange], Int64) {
         do throws(KVClientError) {
             return (ranges, try await client.range(.keys(.key(ranges[0].start))).header.revision)
         } catch {
-            // Who has a right to the folder may have none to a key that is called like it.
+            // A permission for `config/` does not include the key `config`.
             guard error.kind == .refused(.permissionDenied), ranges.count > 1 else { throw error }
             return try await readable(Array(ranges.dropFirst()), by: client)
         }
@@ -138,7 +139,7 @@ struct PastReader {
         return pairs
     }
 
-    /// The kept changes of these keys, by key, each key's newest first.
+    /// The change history of the ranges, sorted by key and then newest first.
     private mutating func keptChanges() async throws(KVClientError) -> KeptChanges {
         if let kept { return kept }
         var all = KeptChanges()
@@ -151,19 +152,19 @@ struct PastReader {
         return all
     }
 
-    /// Who made the kept changes, by revision and key.
+    /// The authors and reasons of the recorded changes, by revision and key.
     mutating func notes() async throws(KVClientError) -> [Int64: [Data: Etcd.ChangeNote]] {
         try await keptChanges().changes.reduce(into: [:]) {
             $0[$1.kv.modRevision, default: [:]][$1.kv.key] = $1.note
         }
     }
 
-    /// Older changes than this revision may be forgotten.
+    /// Changes before this revision may have been discarded.
     mutating func beginning() async throws(KVClientError) -> Int64 {
         try await keptChanges().beginning
     }
 
-    /// The revision that a moment means.
+    /// Resolves a point in time to a revision.
     private mutating func revision(of point: PointInTime, isRollbackTarget: Bool) async throws
         -> Int64
     {
@@ -171,7 +172,7 @@ struct PastReader {
         case .revision(let wanted):
             guard wanted <= revision else {
                 throw CommandFailure(
-                    "revision \(wanted) is still to come; the newest is \(revision)")
+                    "revision \(wanted) is in the future; the latest is \(revision)")
             }
             return wanted
         case .time(let time):
@@ -181,7 +182,7 @@ struct PastReader {
         }
     }
 
-    /// What the keys were at a moment; those that were absent are left out.
+    /// The state of the keys at a point in time, without the keys that did not exist.
     mutating func state(at point: PointInTime, isRollbackTarget: Bool = false) async throws
         -> PastState
     {
@@ -200,12 +201,12 @@ struct PastReader {
         let kept = try await keptChanges()
         guard wanted >= kept.beginning else {
             throw CommandFailure(
-                "what people changed is kept from revision \(kept.beginning) on, and all before revision "
-                    + "\(wanted) is compacted; kvctl history \(subtree.text.shellQuoted) shows what there is"
+                "revision \(wanted) is compacted, and the change history starts at revision \(kept.beginning); "
+                    + "kvctl history \(subtree.text.shellQuoted) lists the retained changes"
             )
         }
         Output.note(
-            "kvctl: revision \(wanted) is compacted: keys that a program has deleted since are missing here"
+            "kvctl: revision \(wanted) is compacted, so keys that an application has deleted since are missing"
         )
         let changes = Dictionary(grouping: kept.changes) { $0.kv.key }
         for key in Set(present.keys).union(changes.keys) {
@@ -219,26 +220,26 @@ struct PastReader {
     }
 }
 
-/// What keys were at some revision.
+/// The state of some keys at a revision.
 struct PastState {
     var revision: Int64
     var pairs: [Data: Etcd.KeyValue] = [:]
-    /// Keys of which nobody knows it.
+    /// The keys whose state cannot be reconstructed.
     var unknown: Set<Data> = []
 }
 
-/// What differs between two states.
+/// The difference between two states.
 struct StateDifference {
-    /// A key, as it was in the first state and in the second.
+    /// A key, with its pair in each state.
     struct Item {
         let key: Data
         let old: Etcd.KeyValue?
         let new: Etcd.KeyValue?
     }
 
-    /// By key.
+    /// Sorted by key.
     let items: [Item]
-    /// By key.
+    /// The keys whose state is unknown on either side, sorted.
     let unknown: [Data]
 }
 

@@ -3,7 +3,7 @@ import FoundationEssentials
 import Glibc
 import Settings
 
-/// A moment of the store's past, as people say it: a revision, a time, or how long ago it was.
+/// An argument that is a revision, a local time, or a duration before now.
 enum PointInTime: ExpressibleByArgument, Equatable {
     case revision(Int64)
     /// Milliseconds since 1970.
@@ -30,13 +30,13 @@ enum PointInTime: ExpressibleByArgument, Equatable {
 }
 
 extension PointInTime {
-    /// Milliseconds; days may be meant as well.
+    /// Parses a duration, which may be in days, into milliseconds.
     private static func length(_ text: String) -> UInt64? {
         GoDuration.parse(text, maxDays: .max).map { UInt64(max($0 / .milliseconds(1), 0)) }
     }
 }
 
-/// Times as people write and read them, in the zone of this machine.
+/// Parses and formats times in the local time zone.
 enum TimeText {
     /// Milliseconds since 1970.
     static var now: UInt64 {
@@ -45,12 +45,12 @@ enum TimeText {
         return UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec / 1_000_000)
     }
 
-    /// Such as `2026-12-24 18:00:05`.
+    /// Formats a time as `2026-12-24 18:00:05`.
     static func text(_ milliseconds: UInt64) -> String {
         format(Int(clamping: milliseconds / 1_000), "%Y-%m-%d %H:%M:%S")
     }
 
-    /// The time of day so many seconds from now, with the date if it isn't today.
+    /// Formats a time in the future, with the date unless it is today.
     static func clock(inSeconds seconds: Int64) -> String {
         let now = Int(clamping: now / 1_000)
         let then = now + Int(clamping: min(seconds, 1 << 40))
@@ -66,8 +66,8 @@ enum TimeText {
         return String(decoding: text[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// Reads a date, a date with a time, or the last time that a clock showed it; a zone may follow, as in ISO
-    /// 8601.
+    /// Parses a date, a date and time, or a time of day, which means its latest occurrence. An ISO
+    /// 8601 offset may follow.
     static func parse(_ text: String, now: UInt64) -> UInt64? {
         var rest = text[...]
         var parts = tm()
@@ -94,7 +94,7 @@ enum TimeText {
         guard !rest.isEmpty else {
             guard let time = seconds(of: parts, zone: nil) else { return nil }
             guard isToday, time > now else { return time }
-            // At three in the morning, 18:00 was yesterday.
+            // A time of day that is still ahead today means yesterday.
             parts.tm_mday -= 1
             parts.tm_isdst = -1
             return UInt64(clamping: mktime(&parts)) * 1_000
@@ -107,9 +107,9 @@ enum TimeText {
         return seconds(of: parts, zone: sign == "+" ? east : -east)
     }
 
-    /// - Parameter zone: seconds east of Greenwich; nil for this machine's.
+    /// - Parameter zone: the UTC offset in seconds; nil for the local time zone.
     private static func seconds(of parts: tm, zone: Int?) -> UInt64? {
-        // The C library takes the 40th of May for the 9th of June.
+        // Check the ranges, because mktime would normalize May 40 to June 9.
         guard (0...11).contains(parts.tm_mon), (1...31).contains(parts.tm_mday),
             (0...23).contains(parts.tm_hour), (0...59).contains(parts.tm_min),
             (0...60).contains(parts.tm_sec)
@@ -122,7 +122,7 @@ enum TimeText {
 }
 
 private enum Numbers {
-    /// Takes numbers of so many digits each off the front; leaves the text alone if they aren't there.
+    /// Consumes fixed-width numbers from the start of the text. On failure, the text is unchanged.
     static func take(
         _ text: inout Substring, digits: [Int], separator: Character
     ) -> [Int32]? {

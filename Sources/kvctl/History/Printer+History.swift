@@ -5,7 +5,7 @@ import KVClient
 import LineDiff
 
 extension Printer {
-    /// - Parameter namesKeys: whether there are changes of several keys.
+    /// - Parameter namesKeys: whether to print each change's key.
     func history(_ past: Past, namesKeys: Bool) -> [UInt8] {
         switch format {
         case .json:
@@ -37,7 +37,7 @@ extension Printer {
                         + (change.isDeletion ? "DELETE" : "PUT version \(pair.version)")
                         + (namesKeys ? " \(cell(pair.key))" : ""))
                 if let note = change.note { text.line("  \(self.note(note))") }
-                if change.hasUnknownPast { text.line("  nobody kept what it replaced") }
+                if change.hasUnknownPast { text.line("  the previous value is not retained") }
                 for line in difference(
                     from: change.before, to: change.isDeletion ? nil : pair.value)
                 {
@@ -50,7 +50,7 @@ extension Printer {
 
     private static func json(_ change: Past.Change) -> JSON {
         JSONObject {
-            // As in the API.
+            // The event type DELETE, as in the API.
             if change.isDeletion { $0.add("type", Int64(1)) }
             $0.add("kv", json(change.pair))
             if let note = change.note { $0.add("note", json(note)) }
@@ -67,20 +67,20 @@ extension Printer {
         }.json
     }
 
-    /// When, who, and why, on one line.
+    /// The time, author and reason, on one line.
     func note(_ note: Etcd.ChangeNote) -> String {
         let reason = note.reason.isEmpty ? "" : ": " + cell(Data(note.reason.utf8))
         return "\(TimeText.text(UInt64(clamping: note.time))) \(who(note))\(reason)"
     }
 
-    /// The user, or where somebody called from who needed to be none.
+    /// The user, or the client's address if authentication is disabled.
     func who(_ note: Etcd.ChangeNote) -> String {
         cell(Data((note.user.isEmpty ? note.address : note.user).utf8))
     }
 
-    /// Lines that went and came; of what is no text only how much there is.
+    /// The removed and added lines. For binary values, only the sizes.
     func difference(from old: Data?, to new: Data?) -> [[UInt8]] {
-        let same: [[UInt8]] = [Style.plain("  the same value again")]
+        let same: [[UInt8]] = [Style.plain("  the value is unchanged")]
         guard let oldLines = lines(old), let newLines = lines(new) else {
             guard old != new else { return same }
             return (old.map { [Style.plain("- \($0.count) bytes")] } ?? [])
@@ -89,7 +89,7 @@ extension Printer {
         if old == new { return old == nil ? [] : same }
         let difference = LineDifference.between(oldLines, newLines)
         guard !difference.isEmpty else {
-            return [Style.plain("  only the end of the last line differs")]
+            return [Style.plain("  only the trailing newline differs")]
         }
         var (removed, added): (Set<String>, Set<String>) = ([], [])
         let shown = difference.compactMap { line -> [UInt8]? in
@@ -103,13 +103,13 @@ extension Printer {
                 return Style.added("+ \(cell(text))", on: 1)
             }
         }
-        // A tab is shown as \t, and so is what was typed like this.
+        // Escaping can make lines look equal: both a tab and a literal \t are shown as \t.
         return shown
             + (removed.isDisjoint(with: added)
-                ? [] : [Style.plain("  they look the same; --hex shows the bytes")])
+                ? [] : [Style.plain("  the lines look identical; --hex shows the bytes")])
     }
 
-    /// Nil if it is no text.
+    /// Nil for a binary value.
     private func lines(_ value: Data?) -> [Data]? {
         guard let value else { return [] }
         guard !isHex, String(validating: value, as: UTF8.self) != nil else { return nil }

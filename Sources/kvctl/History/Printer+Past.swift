@@ -3,7 +3,7 @@ import JSONCoding
 import KVClient
 
 extension Printer {
-    /// What differs between two states, key by key.
+    /// The difference between two states, key by key.
     func difference(_ difference: StateDifference) -> [UInt8] {
         guard format != .json else {
             return jsonLine(
@@ -28,7 +28,7 @@ extension Printer {
             }
         }
         for key in difference.unknown {
-            text.line("? \(cell(key))    nobody kept what it was")
+            text.line("? \(cell(key))    the value is not retained")
         }
         return text.bytes
     }
@@ -41,9 +41,9 @@ extension Printer {
         }.json
     }
 
-    /// Who changed each key last.
+    /// The author of each key's last change.
     ///
-    /// - Parameter beginning: older changes than this revision may be forgotten.
+    /// - Parameter beginning: changes before this revision may have been discarded.
     func blame(
         _ lines: [(pair: Etcd.KeyValue, note: Etcd.ChangeNote?)], since beginning: Int64
     ) -> [UInt8] {
@@ -63,7 +63,7 @@ extension Printer {
                 cell(pair.key), "\(pair.modRevision)",
                 note.map { TimeText.text(UInt64(clamping: $0.time)) } ?? "",
                 note.map(who)
-                    ?? (pair.modRevision < beginning ? "nobody knows any more" : "a program"),
+                    ?? (pair.modRevision < beginning ? "unknown" : "an application"),
                 cell(Data((note?.reason ?? "").utf8)),
             ]
         }
@@ -77,7 +77,7 @@ extension Printer {
         return Array(aligned.text.utf8)
     }
 
-    /// What waits for a confirmation, and what became of what did.
+    /// The pending confirmed commits and last wills, and the recent outcomes.
     func wills(_ wills: Etcd.WillsResponse, secondsLeft: [Int64: Int64]) -> [UInt8] {
         if format == .json {
             return jsonLine(
@@ -88,20 +88,20 @@ extension Printer {
         }
         var text = TextBuilder()
         for will in wills.pending {
-            let left = secondsLeft[will.lease].map { "\($0) s left" } ?? "just ended"
+            let left = secondsLeft[will.lease].map { "\($0) s left" } ?? "expired"
             var actions: [String] = []
             if will.keyCount > 0 {
-                actions.append("taken back then: " + keys(will.keys, will.keyCount))
+                actions.append("reverts on expiry: " + keys(will.keys, will.keyCount))
             }
-            if will.runsTxn { actions.append("a transaction runs then") }
-            text.line("\(LeaseText.hex(will.lease))  waits, \(left)  \(note(will.note))")
+            if will.runsTxn { actions.append("runs a transaction on expiry") }
+            text.line("\(LeaseText.hex(will.lease))  pending, \(left)  \(note(will.note))")
             text.line("  " + actions.joined(separator: "; "))
         }
         for will in wills.ended.reversed() {
             text.line("\(LeaseText.hex(will.lease))  \(outcome(will))  \(note(will.note))")
             if will.leftCount > 0 {
                 text.line(
-                    "  left alone, as others had changed them: "
+                    "  not reverted, because they were changed again: "
                         + keys(will.leftKeys, will.leftCount))
             }
         }
@@ -118,9 +118,9 @@ extension Printer {
         switch will.outcome {
         case .cancelled: return "confirmed \(time)"
         case .failed: return "failed \(time): \(will.failure)"
-        case .carriedOut where will.hadNoChanges: return "carried out \(time)"
+        case .carriedOut where will.hadNoChanges: return "executed \(time)"
         case .carriedOut, .UNRECOGNIZED:
-            return "taken back \(time), \(Words.count(Int(will.restoredCount), "key"))"
+            return "reverted \(time), \(Words.count(Int(will.restoredCount), "key"))"
         }
     }
 
@@ -156,6 +156,6 @@ extension Printer {
 }
 
 extension Etcd.EndedWill {
-    /// Whether it was a last will alone, with nothing to take back.
+    /// Whether it was a plain last will, with no changes to revert.
     fileprivate var hadNoChanges: Bool { restoredCount == 0 && leftCount == 0 }
 }

@@ -4,7 +4,8 @@ import KVClient
 import Settings
 
 extension StateDifference {
-    /// The same without what hangs on a lease now or did then: it comes and goes with a process.
+    /// Omits the keys that are or were attached to a lease, because their lifetime belongs to a
+    /// process.
     var withoutLeased: StateDifference {
         StateDifference(
             items: items.filter { ($0.old?.lease ?? 0) == 0 && ($0.new?.lease ?? 0) == 0 },
@@ -27,22 +28,22 @@ extension StateDifference {
     }
 }
 
-/// Writes a past state over the present one, in one transaction where it fits.
+/// Restores a past state, in one transaction if it fits.
 struct RollbackPlan {
     private let steps: [[StateDifference.Item]]
 
-    /// - Parameter items: from what is there to what is to be.
+    /// - Parameter items: the differences from the current state to the target.
     init(_ items: [StateDifference.Item]) {
         steps = Batches.of(items) { $0.key.count + ($0.new?.value.count ?? 0) }
     }
 
-    /// Carries out the steps and reports the progress; returns the last revision.
+    /// Runs the batches and prints the progress. Returns the last revision.
     func carryOut(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws -> Int64 {
         var hasBegun = false
         do {
             return try await carryOut(writer) { done, count in
                 hasBegun = true
-                if count > 1 { Output.note("kvctl: step \(done) of \(count) is done") }
+                if count > 1 { Output.note("kvctl: wrote batch \(done) of \(count)") }
             }
         } catch {
             if hasBegun { writer.tellHowToKeep(globals) }
@@ -50,9 +51,9 @@ struct RollbackPlan {
         }
     }
 
-    /// Carries out the steps in order; returns the last revision.
+    /// Runs the batches in order. Returns the last revision.
     ///
-    /// - Parameter done: called after each step, with its number and that of all.
+    /// - Parameter done: called after each batch, with its number and the total.
     func carryOut(_ writer: ChangeWriter, done: (Int, Int) -> Void) async throws -> Int64 {
         var revision: Int64 = 0
         for (index, step) in steps.enumerated() {
@@ -71,7 +72,7 @@ struct RollbackPlan {
 
     private func text(_ key: Data) -> String { String(rawBytes: [UInt8](key)).shellQuoted }
 
-    /// Writes only over what was shown.
+    /// Builds a transaction that fails if a key has changed since the diff was printed.
     private static func request(_ step: [StateDifference.Item]) -> Etcd.TxnRequest {
         var request = Etcd.TxnRequest()
         for item in step {
@@ -91,7 +92,7 @@ struct RollbackPlan {
         return request
     }
 
-    /// Names what somebody changed, and what is done already.
+    /// The error for a conflict, which names the changed key and the batches already written.
     private func failure(
         at index: Int, of step: [StateDifference.Item], _ client: KVClient
     ) async -> CommandFailure {
@@ -106,9 +107,9 @@ struct RollbackPlan {
         let done =
             index == 0
             ? "nothing was written"
-            : "\(index) of \(steps.count) steps are done, up to \(text(steps[index - 1].last!.key))"
+            : "\(index) of \(steps.count) batches were written, up to \(text(steps[index - 1].last!.key))"
         return CommandFailure(
-            "somebody changed \(changed) meanwhile; \(done). Look at it with kvctl history \(changed), "
+            "another client changed \(changed) concurrently; \(done). Check kvctl history \(changed), "
                 + "and roll back again")
     }
 }

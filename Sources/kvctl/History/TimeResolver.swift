@@ -23,7 +23,7 @@ struct TimeResolver {
     ///   every key, and one that means a different revision by the leader's clock.
     func revision(at time: UInt64, isRollbackTarget: Bool) async throws -> Int64 {
         let text = TimeText.text(time)
-        guard time <= TimeText.now else { throw CommandFailure("\(text) is still to come") }
+        guard time <= TimeText.now else { throw CommandFailure("\(text) is in the future") }
         let found = try await client.lookUp(time: time, asking: range)
         if isRollbackTarget, let skew = await leaderSkew() {
             let shifted = UInt64(clamping: Int64(clamping: time) + skew)
@@ -38,7 +38,7 @@ struct TimeResolver {
             return revision
         case .revision, .unknown:
             guard let start = try await historyStart(after: time) else {
-                throw CommandFailure("the cluster's history has no changes with a time; \(remedy)")
+                throw CommandFailure("the cluster's history has no timestamped changes; \(remedy)")
             }
             throw CommandFailure(
                 "\(text) is before the cluster's history, which begins at \(TimeText.text(start)); "
@@ -49,7 +49,8 @@ struct TimeResolver {
         }
     }
 
-    /// The first whole second within history. Found by bisection, which released servers support too.
+    /// The first whole second within history. Found by bisection, which released servers support
+    /// too.
     private func historyStart(after time: UInt64) async throws -> UInt64? {
         let end = TimeText.now / 1_000 + 2
         var (low, high) = (time / 1_000, end)

@@ -1,16 +1,17 @@
 import ClientCommand
 import KVClient
 
-/// Changes that the cluster takes back unless somebody confirms them.
+/// The confirmed commits that are still awaiting confirmation.
 enum WaitingChanges {
-    /// None where nothing is taken back, or for who may not see them.
+    /// Empty if the server does not support them or the client lacks permission.
     static func all(_ client: KVClient) async -> [Etcd.PendingWill] {
         (try? await client.lastWills())?.pending ?? []
     }
 
-    /// A key that is as its file says may still be taken back: says how it stays.
+    /// Warns about pending confirmed commits under a prefix: a key that matches its file may still
+    /// be reverted.
     ///
-    /// - Parameter own: the lease of a change that the caller has been told of.
+    /// - Parameter own: the lease of the caller's own change, which was already reported.
     static func tell(
         below prefix: [UInt8], except own: Int64?, _ options: GlobalOptions, _ client: KVClient
     ) async {
@@ -19,7 +20,8 @@ enum WaitingChanges {
             let command = options.connection.suggestion(
                 "kvctl confirm \(LeaseText.hex(will.lease))")
             Output.note(
-                "kvctl: a change of keys here is still taken back unless you say: \(command)")
+                "kvctl: a pending change under this prefix will be reverted unless you run: \(command)"
+            )
         }
     }
 }

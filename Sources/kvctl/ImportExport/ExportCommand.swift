@@ -94,18 +94,20 @@ struct ExportCommand: AsyncParsableCommand {
             ("exported", .integer(Int64(count))), ("failed", .integer(Int64(failureCount))),
             ("skipped", .integer(Int64(skipped.count))),
         ])
-        if failureCount > 0 { throw CommandFailure("\(failureCount) keys failed") }
+        if failureCount > 0 {
+            throw CommandFailure("could not export \(Words.count(failureCount, "key"))")
+        }
     }
 
-    /// Which keys are meant.
+    /// The keys that the prefix argument selects.
     private struct Source {
         var start: [UInt8]
-        /// The key that the folder itself is.
+        /// The key that is named like the directory, without the slash.
         var own: Etcd.KeyValue?
         var revision: Int64
 
-        /// `app` is the folder `app/` and its own key. If neither is there, it is a beginning like
-        /// any other, of `app1` and `app2` for instance.
+        /// `app` selects the key `app` and the keys under `app/`. If neither exists it is a plain
+        /// prefix, which matches `app1` and `app2`, for example.
         init(_ text: [UInt8], _ client: KVClient, revision: Int64, staged: [Data: Etcd.KeyValue])
             async throws
         {

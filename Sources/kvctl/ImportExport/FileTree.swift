@@ -3,9 +3,10 @@ import ClientCommand
 import Glibc
 import Settings
 
-/// The regular files below a folder, links followed. Names are bytes; they need not be UTF-8.
+/// The regular files under a directory, following symbolic links. Names are bytes and need not be
+/// UTF-8.
 struct FileTree {
-    /// A file's path relative to the folder, and its size.
+    /// A file's relative path and its size.
     struct File: Sendable {
         let path: [UInt8]
         let byteCount: Int
@@ -13,7 +14,7 @@ struct FileTree {
 
     /// Sorted by path.
     private(set) var files: [File] = []
-    /// What is neither a folder nor a regular file, such as sockets.
+    /// Entries that are neither directories nor regular files, such as sockets.
     private(set) var skipped: [[UInt8]] = []
     private(set) var failures: [String] = []
     /// Version-control metadata that was left out.
@@ -24,7 +25,7 @@ struct FileTree {
     static let versionControlNames: Set<[UInt8]> = Set(
         [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"].map { Array($0.utf8) })
 
-    /// Tells one folder from another, whatever links lead there.
+    /// Identifies a directory regardless of the links that lead to it.
     private struct Identity: Equatable {
         let device: dev_t
         let inode: ino_t
@@ -37,7 +38,7 @@ struct FileTree {
 
     private struct Folder {
         let path: [UInt8]
-        /// This folder and all around it: a link back to one of them would never end.
+        /// This directory and its ancestors. A link to one of them is a cycle.
         let chain: [Identity]
     }
 
@@ -46,17 +47,17 @@ struct FileTree {
         let root = folder.rawBytes
         var status = stat()
         guard FileIO.withPath(root, { stat($0, &status) }) == 0 else {
-            throw FileIO.failure("can't read", folder)
+            throw FileIO.failure("cannot read", folder)
         }
         guard status.st_mode & S_IFMT == S_IFDIR else {
-            throw CommandFailure("can't read \(folder): it is no folder")
+            throw CommandFailure("cannot read \(folder): it is not a directory")
         }
         var waiting = [Folder(path: [], chain: [Identity(status)])]
         while let next = waiting.popLast() { list(next, in: root, &waiting) }
         files.sort { Self.precedes($0.path, $1.path) }
     }
 
-    /// Says which version-control metadata was left out; nil if none.
+    /// A note about the skipped version-control metadata; nil if there was none.
     var exclusionNote: String? {
         guard
             let first = excluded.min(by: { ($0.count, $0.first ?? 0) < ($1.count, $1.first ?? 0) })
@@ -68,9 +69,9 @@ struct FileTree {
 
     private mutating func list(_ folder: Folder, in root: [UInt8], _ waiting: inout [Folder]) {
         let path = Self.join(root, folder.path)
-        guard var names = FileIO.names(inDirectory: path) else { return fail("can't read", path) }
-        // A ConfigMap in a container: the files are links into a folder that `..data` names, and
-        // what begins like it belongs to the machinery.
+        guard var names = FileIO.names(inDirectory: path) else { return fail("cannot read", path) }
+        // A mounted Kubernetes ConfigMap: the files are links into `..data`, and all entries that
+        // start with `..` are internal.
         if names.contains(Array("..data".utf8)) {
             names.removeAll { $0.starts(with: [Self.dot, Self.dot]) }
         }
@@ -86,13 +87,15 @@ struct FileTree {
         }
         var status = stat()
         guard FileIO.withPath(path, { stat($0, &status) }) == 0 else {
-            return fail("can't read", path)
+            return fail("cannot read", path)
         }
         switch status.st_mode & S_IFMT {
         case S_IFDIR:
             let identity = Identity(status)
             guard !folder.chain.contains(identity) else {
-                failures.append("\(String(rawBytes: path)) leads back to a folder around it")
+                failures.append(
+                    "\(String(rawBytes: path)) links to one of its parent directories; remove the link"
+                )
                 return
             }
             waiting.append(Folder(path: child, chain: folder.chain + [identity]))
@@ -108,7 +111,7 @@ struct FileTree {
     private static let dot = UInt8(ascii: ".")
 
     private static func precedes(_ left: [UInt8], _ right: [UInt8]) -> Bool {
-        // Both are read up to the shorter one's end.
+        // Compare the common length first, then the lengths.
         let order = left.withUnsafeBytes { left in
             right.withUnsafeBytes { right in
                 let count = min(left.count, right.count)

@@ -1,19 +1,19 @@
-/// How keys are called as files, and files as keys.
+/// The mapping between keys and file paths.
 ///
-/// A key's parts are folders and a file, by their own names. Only what no file system holds is
-/// called otherwise, and each of these names means one key only:
+/// A key's segments become directory and file names. Only segments that a file system cannot hold
+/// are escaped, and each path maps to exactly one key:
 ///
-/// | in the key | as a file |
+/// | Key | Path |
 /// |---|---|
-/// | the value of a key that has others below it | `%value` in its folder |
-/// | an empty part, as at the end of `cache/` | `%` |
+/// | The value of a key that has children | `%value` in its directory |
+/// | An empty segment, as at the end of `cache/` | `%` |
 /// | `.` and `..` | `%2E` and `%2E%2E` |
-/// | a part with a zero byte | `%x` and all its bytes in hexadecimal |
-/// | a part of more than 255 bytes | pieces, one in the other: `…%/%…` |
-/// | a part that looks like one of these | with one more `%` in front |
+/// | A segment with a zero byte | `%x` and all its bytes in hexadecimal |
+/// | A segment of more than 255 bytes | Nested parts: `…%/%…` |
+/// | A segment that looks like one of these | An additional leading `%` |
 enum FolderPath {
     static let slash = UInt8(ascii: "/")
-    /// The file with a folder's own value.
+    /// The name of the file that holds the value of a directory's own key.
     static let ownValue = Array("%value".utf8)
 
     private static let percent = UInt8(ascii: "%")
@@ -23,21 +23,21 @@ enum FolderPath {
         (Array("..".utf8), Array("%2E%2E".utf8)),
     ]
 
-    /// What a file stands for.
+    /// The key that a file maps to.
     enum Meaning: Equatable {
-        /// The key behind the prefix.
+        /// A key, relative to the prefix.
         case key([UInt8])
-        /// The key that the folder itself is.
+        /// The key of the root directory itself.
         case folder
     }
 
-    /// The names of the folders and, at the end, of the file.
+    /// The path components for a key: directories, then the file.
     static func path(ofKey key: [UInt8]) -> [[UInt8]] {
         key.split(separator: slash, omittingEmptySubsequences: false)
             .flatMap { pieces(name(ofPart: Array($0))) }
     }
 
-    /// What a path below the folder means.
+    /// Decodes a path that is relative to the root directory.
     static func meaning(ofPath path: [UInt8]) -> Meaning {
         var names = joined(path.split(separator: slash).map(Array.init))
         if names.last == ownValue { names.removeLast() }
@@ -45,7 +45,7 @@ enum FolderPath {
         return .key(Array(names.map(part(ofName:)).joined(separator: [slash])))
     }
 
-    // MARK: Parts
+    // MARK: Segments
 
     static func name(ofPart part: [UInt8]) -> [UInt8] {
         if let known = names.first(where: { $0.part == part }) { return known.name }
@@ -59,7 +59,7 @@ enum FolderPath {
         return isSpecial(name) ? Array(name.dropFirst()) : name
     }
 
-    /// True for the names above, with any number of `%` in front.
+    /// Whether the name is one of the escapes, with any number of leading `%`.
     private static func isSpecial(_ name: [UInt8]) -> Bool {
         guard name.first == percent else { return false }
         let bytes: [UInt8] = [percent] + name.drop { $0 == percent }
@@ -69,7 +69,7 @@ enum FolderPath {
 
     private static func hex(_ byte: UInt8) -> [UInt8] { Array(Printer.hexByte(byte).utf8) }
 
-    /// Nil if it isn't the name of a part with a zero byte.
+    /// Decodes a `%x…` name; nil unless it encodes a segment with a zero byte.
     private static func bytes(ofHexName name: [UInt8]) -> [UInt8]? {
         guard name.starts(with: "%x".utf8), name.count.isMultiple(of: 2) else { return nil }
         var bytes: [UInt8] = []
@@ -85,8 +85,8 @@ enum FolderPath {
 
     // MARK: Long names
 
-    /// A piece that is as long as a name can be and ends with `%` goes on in the folder of its
-    /// name, behind another `%`.
+    /// Splits a long name. A part of maximum length that ends in `%` is a directory, and the name
+    /// continues in its entry after another `%`.
     private static func pieces(_ name: [UInt8]) -> [[UInt8]] {
         var pieces: [[UInt8]] = []
         var rest = name
@@ -117,11 +117,11 @@ enum FolderPath {
     }
 }
 
-/// What keys begin with, as people write it. `config` means the folder `config/`; a prefix that
-/// ends with another separator, such as `web-`, is one as it is.
+/// A prefix argument. `config` means `config/`; a prefix that ends in another separator, such as
+/// `web-`, is used unchanged.
 struct FolderPrefix: Equatable {
     let bytes: [UInt8]
-    /// The last slash was left out.
+    /// Whether a trailing slash was added.
     let isCompleted: Bool
 
     init(_ text: [UInt8]) {
@@ -129,12 +129,12 @@ struct FolderPrefix: Equatable {
         bytes = isCompleted ? text + [FolderPath.slash] : text
     }
 
-    /// The key that the folder itself is; nil if there can't be one.
+    /// The prefix without its trailing slash; nil if that is not a valid key.
     var folderKey: [UInt8]? {
         bytes.last == FolderPath.slash && bytes.count > 1 ? Array(bytes.dropLast()) : nil
     }
 
-    /// The key of a file; nil if it can't have one.
+    /// The key for a file; nil if the key would be empty.
     func key(ofPath path: [UInt8]) -> [UInt8]? {
         switch FolderPath.meaning(ofPath: path) {
         case .key(let key): bytes.isEmpty && key.isEmpty ? nil : bytes + key
@@ -142,7 +142,7 @@ struct FolderPrefix: Equatable {
         }
     }
 
-    /// Letters and digits of any language.
+    /// ASCII letters and digits, and all non-ASCII bytes.
     private static func belongsToName(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),

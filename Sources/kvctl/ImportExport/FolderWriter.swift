@@ -3,20 +3,20 @@ import FileAccess
 import Glibc
 import Settings
 
-/// Writes the files of an export. A file that has its content already isn't touched, and links in
-/// the folder are followed as `FileDestination` allows; a key cannot make one.
+/// Writes the files of an export. Unchanged files are not rewritten. Existing links are followed as
+/// `FileDestination` allows, and a key cannot create one.
 struct FolderWriter {
     private let root: [UInt8]
-    /// Folders that are there; every key would ask for them again.
+    /// The directories known to exist, cached to save a system call per key.
     private var folders: Set<[UInt8]> = []
     /// The number of version-control directories that the root itself is in. Nil if files may be
     /// written into further ones.
     private var versionControlDepth: Int?
 
-    /// Makes the folder, with those around it.
+    /// Creates the directory and its parents.
     init(_ root: [UInt8], includesVersionControl: Bool = false) throws(CommandFailure) {
         guard !root.isEmpty else {
-            throw .usage("the folder is missing; for the present one say .")
+            throw .usage("the directory name is empty; use . for the current one")
         }
         try FileIO.checkDirectoryName(String(rawBytes: root))
         self.root = root
@@ -29,7 +29,7 @@ struct FolderWriter {
         if !includesVersionControl { versionControlDepth = Self.versionControlDepth(of: root) }
     }
 
-    /// - Parameter path: the names of the folders and of the file, below the root.
+    /// - Parameter path: the path components, relative to the root.
     /// - Returns: false if the file was skipped as version-control metadata, from which Git and
     ///   others run commands.
     @discardableResult
@@ -42,7 +42,7 @@ struct FolderWriter {
             try makeFolder(place, mayReplaceFile: true)
         }
         place = FileTree.join(place, path[path.count - 1])
-        // The key has others below it, now or in an earlier export.
+        // The key has children, in this export or an earlier one.
         if Self.kind(place) == S_IFDIR {
             guard !leadsIntoVersionControl(place) else { return false }
             place = FileTree.join(place, FolderPath.ownValue)
@@ -84,34 +84,38 @@ struct FolderWriter {
         }
         if FileIO.withPath(path, { mkdir($0, 0o755) }) != 0 {
             guard errno == EEXIST else {
-                throw FileIO.failure("can't make the folder", String(rawBytes: path))
+                throw FileIO.failure("cannot create the directory", String(rawBytes: path))
             }
             switch Self.kind(path) {
             case S_IFDIR: break
             case S_IFREG where mayReplaceFile: try Self.moveIntoFolder(path)
             default:
                 throw CommandFailure(
-                    "can't make the folder \(String(rawBytes: path)): something else is there")
+                    "cannot create the directory \(String(rawBytes: path)): a file of that name exists; move it away"
+                )
             }
         }
         folders.insert(path)
     }
 
-    /// 1. A key was written as a file. 2. Now come keys below it: the file becomes the folder's own
-    /// value.
+    /// Turns the file of a key into a directory's `%value` file, when the key turns out to have
+    /// children.
     private static func moveIntoFolder(_ path: [UInt8]) throws(CommandFailure) {
         let aside = AtomicFile.temporaryPath(beside: String(rawBytes: path)).rawBytes
         let value = FileTree.join(path, FolderPath.ownValue)
         guard rename(path, aside) == 0, FileIO.withPath(path, { mkdir($0, 0o755) }) == 0,
             rename(aside, value) == 0
-        else { throw FileIO.failure("can't make a folder of", String(rawBytes: path)) }
+        else {
+            throw FileIO.failure(
+                "cannot replace the file with a directory at", String(rawBytes: path))
+        }
     }
 
     private static func rename(_ from: [UInt8], _ to: [UInt8]) -> Int32 {
         FileIO.withPath(from) { from in FileIO.withPath(to) { Glibc.rename(from, $0) } }
     }
 
-    /// What is there, behind links; nil if nothing is.
+    /// The file type after following links; nil if the path does not exist.
     private static func kind(_ path: [UInt8]) -> mode_t? {
         var status = stat()
         return FileIO.withPath(path) { stat($0, &status) } == 0 ? status.st_mode & S_IFMT : nil

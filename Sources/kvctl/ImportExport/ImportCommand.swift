@@ -49,7 +49,7 @@ struct ImportCommand: AsyncParsableCommand {
                 (try? plan.content(change)).map { (change.key, [UInt8]($0)) }
             }, client)
         try change.check(keyCount: plan.changes.count)
-        // A dry run changes nothing that could be taken back.
+        // A dry run needs no lease for a confirmed commit.
         let changes = dryRun ? ChangeWriter(client) : try await ChangeWriter(client, change)
         let writer = ImportWriter(changes, timeout: globals.connection.commandTimeout.duration)
         let written = try await dryRun ? check(plan, writer) : write(plan, writer)
@@ -59,7 +59,7 @@ struct ImportCommand: AsyncParsableCommand {
         Output.note(
             "kvctl: \(dryRun ? "would import" : "imported"): \(newCount) new, "
                 + "\(written.count - newCount) changed, \(plan.unchangedCount) unchanged, "
-                + "\(tree.skipped.count) skipped (no regular file), \(failureCount) failed")
+                + "\(tree.skipped.count) skipped (not a regular file), \(failureCount) failed")
         if globals.writeOut == .json {
             let printer = globals.printer
             let counts: [(String, JSON)] = [
@@ -76,7 +76,9 @@ struct ImportCommand: AsyncParsableCommand {
             await WaitingChanges.tell(
                 below: plan.prefix.bytes, except: changes.lease, globals, client)
         }
-        if failureCount > 0 { throw CommandFailure("\(failureCount) files failed") }
+        if failureCount > 0 {
+            throw CommandFailure("could not import \(Words.count(failureCount, "file"))")
+        }
     }
 
     /// The new and the changed keys.
@@ -86,7 +88,7 @@ struct ImportCommand: AsyncParsableCommand {
         }
     }
 
-    /// Says which keys are new, and which change. JSON output lists them with the result instead.
+    /// Prints the new and changed keys. JSON output lists them with the result instead.
     static func show(_ plan: ImportPlan, _ printer: Printer) {
         guard printer.format != .json else { return }
         var output = BufferedOutput()
@@ -99,7 +101,7 @@ struct ImportCommand: AsyncParsableCommand {
         output.flush()
     }
 
-    /// - Returns: what would be written.
+    /// - Returns: the changes that the server would accept.
     private func check(_ plan: ImportPlan, _ writer: ImportWriter) async -> [ImportPlan.Change] {
         let refusals = await writer.refusals(of: plan)
         for failure in refusals.compactMap(\.failure) { Output.complain(failure) }
@@ -107,7 +109,7 @@ struct ImportCommand: AsyncParsableCommand {
         return plan.changes.filter { !refused.contains($0.key) }
     }
 
-    /// - Returns: what was written.
+    /// - Returns: the changes that were written.
     private func write(
         _ plan: ImportPlan, _ writer: ImportWriter
     ) async throws -> [ImportPlan.Change] {

@@ -3,7 +3,7 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// What an import has to write: files whose content isn't what the store holds.
+/// The files that an import must write, because their content differs from the store.
 struct ImportPlan {
     struct Change: Equatable, Sendable {
         let file: [UInt8]
@@ -29,14 +29,15 @@ struct ImportPlan {
         self.prefix = prefix
     }
 
-    /// Asks the store for the files' keys, and only for those.
+    /// Compares the files with the store, reading only their keys.
     mutating func compare(_ files: [FileTree.File], with client: KVClient) async throws {
         var sources: [Source] = []
         for file in files {
             if let key = prefix.key(ofPath: file.path) {
                 sources.append(Source(file: file, key: key))
             } else {
-                failures.append("\(String(rawBytes: file.path)): no key can be so short")
+                failures.append(
+                    "\(String(rawBytes: file.path)): its key would be empty; set --prefix")
             }
         }
         let folder = folder

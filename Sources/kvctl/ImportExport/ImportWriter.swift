@@ -4,22 +4,22 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// Writes the changes of an import, many in a request and several requests at once.
+/// Writes the changes of an import in concurrent batches.
 struct ImportWriter: Sendable {
-    /// What became of a change: nil, or what went wrong.
+    /// A change, and its error message if it failed.
     typealias Result = (change: ImportPlan.Change, failure: String?)
 
-    /// Where values are written.
+    /// The keys that receive the values.
     struct Destination: Sendable {
-        /// The key that the value of a key gets; by default it is that key.
+        /// Maps a file's key to the key that is written. The default is the identity.
         var place: @Sendable ([UInt8]) -> [UInt8] = { $0 }
-        /// Nothing is written when this doesn't hold any more, and why that is.
+        /// A condition for every write, and the error message if it fails.
         var condition: (compare: Etcd.Compare, otherwise: String)?
     }
 
     private struct Pair: Sendable {
         let change: ImportPlan.Change
-        /// Where it goes.
+        /// The destination key.
         let key: [UInt8]
         let value: [UInt8]
 
@@ -31,7 +31,7 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// A write whose outcome is open is settled by reading; that goes on for so many timeouts.
+    /// The number of attempts for a batch that fails transiently or has an unknown outcome.
     private static let tries = 6
 
     private let writer: ChangeWriter
@@ -46,7 +46,7 @@ struct ImportWriter: Sendable {
         self.timeout = timeout
     }
 
-    /// - Parameter done: called after each change, with what went wrong if anything did.
+    /// - Parameter done: called with the result of each change.
     func write(_ plan: ImportPlan, done: (Result) -> Void) async throws {
         let batches = Batches.of(plan.changes, byteCount: \.byteCount)
         try await Batches.forEach(batches) { changes in
@@ -72,7 +72,7 @@ struct ImportWriter: Sendable {
         return await results + write(pairs[...])
     }
 
-    /// Splits what the server refuses, so that one file that is too large stops no other.
+    /// Bisects a rejected batch, so that one oversized file does not block the others.
     private func write(_ pairs: ArraySlice<Pair>) async -> [Result] {
         guard !pairs.isEmpty else { return [] }
         do throws(KVClientError) {
@@ -89,8 +89,8 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// An import makes keys equal to files, so a write whose outcome is open may be made again if
-    /// reading shows that it didn't happen. Returns why nothing was written, if the condition no longer holds.
+    /// Writes a batch. An import is idempotent, so a write with an unknown outcome is retried if a
+    /// read shows that it was not applied. Returns the condition's message if that fails.
     private func settle(_ pairs: ArraySlice<Pair>) async throws(KVClientError) -> String? {
         var tries = 1
         while true {
@@ -113,13 +113,14 @@ struct ImportWriter: Sendable {
                 guard error.mayPass, !isHopeless, tries < Self.tries else { throw error }
                 tries += 1
             }
-            // What may pass, an election for instance, gets time to.
+            // Give a transient failure, such as an election, time to pass.
             try? await Task.sleep(for: timeout / 10)
         }
     }
 
-    /// Which changes the server would refuse. They are offered to it, largest first, under a
-    /// condition that never holds, until it takes one: then it takes all smaller ones.
+    /// Finds the changes that the server would reject. It sends them, largest first, in a
+    /// transaction whose condition is always false. Once one is accepted, all smaller ones would be
+    /// too.
     func refusals(of plan: ImportPlan) async -> [Result] {
         var refusals: [Result] = []
         for change in plan.changes.sorted(by: { $0.byteCount > $1.byteCount }) {

@@ -1,5 +1,5 @@
-/// Brings arguments that etcdctl takes into the form our parser takes: global flags may stand
-/// before the command, and flags may be given as `--prefix=true`.
+/// Converts arguments into the form that the parser accepts. As in etcdctl, global flags can
+/// precede the command, and boolean flags can be written `--prefix=true`.
 enum ArgumentRewriting {
     private static let globalsWithValue: Set<String> = [
         "--endpoints", "--dial-timeout", "--command-timeout", "--write-out", "-w",
@@ -7,7 +7,7 @@ enum ArgumentRewriting {
         "--user", "--password", "--profile",
     ]
     private static let globalFlags: Set<String> = ["--hex", "--insecure-skip-tls-verify"]
-    /// Only these are something else than `--name value`: `--put=ready=true` says what to put.
+    /// The boolean flags. Only these are rewritten, because `--put=ready=true` has a real value.
     private static let flags: Set<String> = [
         "--hex", "--prefix", "--from-key", "--keys-only", "--count-only", "--print-value-only",
         "--raw", "--prev-kv", "--ignore-value", "--ignore-lease", "--interactive", "--dry-run",
@@ -39,7 +39,7 @@ enum ArgumentRewriting {
         return own[position...] + moved + arguments[end...]
     }
 
-    /// `--flag=true` becomes `--flag`, `--flag=false` vanishes, `-w=json` and `-wjson` become
+    /// `--flag=true` becomes `--flag`, `--flag=false` is dropped, and `-w=json` and `-wjson` become
     /// `-w json`.
     private static func plainFlags(_ arguments: [String]) -> [String] {
         var plain: [String] = []

@@ -3,9 +3,9 @@ import ClientCommand
 import KVClient
 import KVCore
 
-/// Why somebody changes something.
+/// The flag that records the reason for a change.
 struct ReasonOption: ParsableArguments {
-    /// What one call may say (`EntryExtras.maximumReasonBytes`).
+    /// The server's limit (`EntryExtras.maximumReasonBytes`).
     static let maximumBytes = 256
 
     @Option(
@@ -16,11 +16,11 @@ struct ReasonOption: ParsableArguments {
     func validate() throws {
         guard String(validating: text.rawBytes, as: UTF8.self) != nil else {
             throw ValidationError(
-                "the reason isn't UTF-8; set the terminal to it, or leave the signs out")
+                "the reason is not UTF-8; set the terminal to UTF-8, or use only ASCII characters")
         }
         guard text.utf8.count <= Self.maximumBytes else {
             throw ValidationError(
-                "the reason has \(text.utf8.count) bytes, \(Self.maximumBytes) are allowed")
+                "the reason has \(text.utf8.count) bytes; the limit is \(Self.maximumBytes)")
         }
     }
 }
@@ -38,51 +38,50 @@ struct ChangeOptions: ParsableArguments {
     func validate() throws {
         guard let confirmWithin else { return }
         guard confirmWithin.duration >= .seconds(1) else {
-            throw ValidationError("--confirm-within is at least 1s; ten minutes are 10m")
+            throw ValidationError(
+                "--confirm-within must be at least 1s; for ten minutes, write 10m")
         }
     }
 
-    /// Fails before anything is changed if so many keys can't wait for one confirmation.
+    /// Fails before any write if the change has too many keys for one confirmed commit.
     func check(keyCount: Int) throws(CommandFailure) {
         let limit = StoreLimits().provisionalChanges
         guard confirmWithin == nil || keyCount <= limit else {
             throw CommandFailure(
-                "at most \(limit) keys can wait for one confirmation, and these are \(keyCount); nothing was "
-                    + "changed. Change fewer at a time, or without --confirm-within")
+                "a confirmed commit can change at most \(limit) keys, not \(keyCount); nothing was "
+                    + "changed. Change fewer keys at a time, or omit --confirm-within")
         }
     }
 }
 
-/// Makes a command's changes: to stay, or until their time is up.
+/// Writes a command's changes, either permanently or as a confirmed commit.
 struct ChangeWriter: Sendable {
     let client: KVClient
-    /// The lease with which the changes end; nil if they stay.
+    /// The lease whose expiry reverts the changes; nil for permanent ones.
     let lease: Int64?
-    /// When it ends, unless a new leader gives it a little more time.
+    /// When the lease expires, unless a leader change extends it.
     private let end: ContinuousClock.Instant
 
-    /// Changes that stay.
+    /// Creates a writer for permanent changes.
     init(_ client: KVClient) {
         (self.client, lease, end) = (client, nil, .now)
     }
 
-    /// - Parameter client: one that gives the reason.
+    /// - Parameter client: a client that is configured with the reason.
     init(_ client: KVClient, _ options: ChangeOptions) async throws {
         self.client = client
-        guard let time = options.confirmWithin?.duration else {
+        guard let wanted = options.confirmWithin?.wholeSeconds else {
             (lease, end) = (nil, .now)
             return
         }
-        let whole = time.components
-        let wanted = whole.seconds + (whole.attoseconds > 0 ? 1 : 0)
-        // A server that knows none of this would keep the change for ever.
+        // Probe for support first, because a server without it would keep the change forever.
         do throws(KVClientError) {
             _ = try await client.lastWills()
         } catch {
             guard error.kind == .refused(.unimplemented) else { throw error }
             throw CommandFailure(
-                "this server can't take a change back by itself, and nothing was changed; leave "
-                    + "--confirm-within out")
+                "this server does not support confirmed commits, so nothing was changed; omit "
+                    + "--confirm-within")
         }
         let granted = try await client.leaseGrant(ttlSeconds: max(wanted, 1))
         (lease, end) = (granted.id, .now + .seconds(granted.ttl))
@@ -124,13 +123,13 @@ struct ChangeWriter: Sendable {
         return (response.header, response.responses.first ?? Etcd.ResponseOp())
     }
 
-    /// Says how to keep what was changed.
+    /// Prints the deadline and the command that confirms the change.
     func tellHowToKeep(_ options: GlobalOptions) {
         guard let lease else { return }
         let seconds = max((end - .now).components.seconds, 0)
         let command = options.connection.suggestion("kvctl confirm \(LeaseText(lease))")
         Output.note(
-            "kvctl: this is taken back at \(TimeText.clock(inSeconds: seconds)), unless you say: "
+            "kvctl: this change will be reverted at \(TimeText.clock(inSeconds: seconds)) unless you run: "
                 + command)
     }
 }

@@ -2,7 +2,8 @@ import ClientCommand
 import Glibc
 
 extension FileIO {
-    /// The names in a directory, without `.` and `..`. Nil if it cannot be opened; `errno` says why.
+    /// The names in a directory, without `.` and `..`. Returns nil and sets `errno` if it cannot be
+    /// opened.
     static func names(inDirectory path: [UInt8]) -> [[UInt8]]? {
         guard let directory = withPath(path, { opendir($0) }) else { return nil }
         defer { closedir(directory) }

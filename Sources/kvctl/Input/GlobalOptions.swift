@@ -13,9 +13,9 @@ struct GlobalOptions: ParsableArguments {
     @Flag(help: "Print keys and values in hexadecimal.")
     var hex = false
 
-    /// A client for the servers that are meant, or for some of them.
+    /// Creates a client for the configured endpoints, or for a subset of them.
     ///
-    /// - Parameter reason: why it changes things, if a person does.
+    /// - Parameter reason: marks the client's writes as manual changes.
     func makeClient(
         endpoints: [Endpoint]? = nil, reason: ReasonOption? = nil
     ) throws(KVClientError) -> KVClient {
@@ -26,13 +26,13 @@ struct GlobalOptions: ParsableArguments {
         Printer(format: writeOut, isHex: hex)
     }
 
-    /// Prints a result that has no other form on stdout.
+    /// Prints a result that appears on stdout only with `-w json`.
     func writeIfJSON(_ members: [(String, JSON)]) {
         if writeOut == .json { Output.write(printer.jsonLine(.object(members))) }
     }
 }
 
-/// How answers are printed.
+/// The values of `--write-out`.
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
     case simple
     case table

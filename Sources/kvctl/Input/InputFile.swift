@@ -4,7 +4,7 @@ import Glibc
 import KVClient
 import Settings
 
-/// A file that is read in pieces, wherever they are: it may be larger than memory.
+/// A file that is read in chunks at any offset, because it may be larger than memory.
 final class InputFile {
     private static let pieceBytes = 1 << 20
 
@@ -13,7 +13,7 @@ final class InputFile {
     private let descriptor: Int32
     /// Whether it is a copy of standard input or a pipe, whose writer may have stopped early.
     let isStreamed: Bool
-    /// Since 1970; 0 for a stream.
+    /// The modification time since 1970; 0 for a stream.
     let modifiedMilliseconds: UInt64
 
     /// `-` is standard input. A stream is first copied to an unnamed temporary file.
@@ -26,7 +26,7 @@ final class InputFile {
             : FileIO.withPath(path.rawBytes) { open($0, O_RDONLY | O_NOCTTY | O_CLOEXEC) }
         var status = stat()
         guard source >= 0, fstat(source, &status) == 0 else {
-            throw FileIO.failure("can't open", name)
+            throw FileIO.failure("cannot open", name)
         }
         let kind: mode_t = status.st_mode & S_IFMT
         self.name = name
@@ -38,7 +38,7 @@ final class InputFile {
         }
         defer { close(source) }
         guard kind == S_IFIFO || kind == S_IFSOCK else {
-            throw CommandFailure("can't read \(name): it is no regular file or pipe")
+            throw CommandFailure("cannot read \(name): it is not a regular file or a pipe")
         }
         (descriptor, byteCount) = try Self.copy(source, name: name)
         modifiedMilliseconds = 0
@@ -61,27 +61,27 @@ final class InputFile {
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
-    /// Puts bytes into a buffer, which has exactly that size then.
+    /// Reads exactly `byteCount` bytes, and resizes the buffer to match.
     func read(_ offset: Int, _ byteCount: Int, into buffer: inout [UInt8]) throws(CommandFailure) {
         if buffer.count != byteCount { buffer = [UInt8](repeating: 0, count: byteCount) }
         var position = 0
         while position < byteCount {
-            // The kernel writes as many bytes at most as there is room for.
+            // The length is the remaining capacity, so pread cannot overrun the buffer.
             let count = buffer.withUnsafeMutableBytes { bytes in
                 pread(
                     descriptor, bytes.baseAddress.map { $0 + position }, byteCount - position,
                     offset + position)
             }
             if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw FileIO.failure("can't read", name) }
+            guard count >= 0 else { throw FileIO.failure("cannot read", name) }
             guard count > 0 else {
-                throw CommandFailure("\(name) became shorter while it was read")
+                throw CommandFailure("\(name) was truncated during the read")
             }
             position += count
         }
     }
 
-    /// Goes through the first bytes of the file in order.
+    /// Passes the first `byteCount` bytes to `body` in chunks.
     func forEachPiece<Failure>(
         of byteCount: Int, _ body: ([UInt8]) throws(Failure) -> Void
     ) throws {
@@ -96,7 +96,7 @@ final class InputFile {
 }
 
 extension stat {
-    /// Since 1970.
+    /// The modification time since 1970.
     var modifiedMilliseconds: UInt64 {
         UInt64(min(max(st_mtim.tv_sec, 0), 1 << 40)) * 1_000 + UInt64(st_mtim.tv_nsec / 1_000_000)
     }

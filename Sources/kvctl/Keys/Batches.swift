@@ -1,9 +1,9 @@
 import FoundationEssentials
 import KVClient
 
-/// Changes in groups that make one request each.
+/// Groups changes into batches that each fit in one request.
 enum Batches {
-    /// Half of what etcd takes in a transaction, and a part of the bytes.
+    /// Half of etcd's limit on operations per transaction, and a third of its request size limit.
     private static let mostFiles = 64
     private static let mostBytes = 512 << 10
     private static let atOnce = 8
@@ -24,7 +24,7 @@ enum Batches {
         return batches
     }
 
-    /// Works on several batches at once and takes the results in their order.
+    /// Processes batches concurrently, and passes the results to `take` in order.
     static func forEach<Item: Sendable, Answer: Sendable>(
         _ batches: [[Item]], _ work: @escaping @Sendable ([Item]) async throws -> Answer,
         take: (Answer) -> Void
@@ -50,7 +50,7 @@ enum Batches {
 }
 
 extension KVClient {
-    /// The values of these keys, read in one step if the server takes so many.
+    /// Reads the values of these keys. Splits the request if the server rejects its size.
     func values(of keys: [[UInt8]]) async throws(KVClientError) -> [Data: Data] {
         do throws(KVClientError) {
             let pairs = try await readTogether(keys.map(KeyRange.key)).responses.flatMap(
@@ -67,10 +67,10 @@ extension KVClient {
 }
 
 extension KVClientError {
-    /// The server has judged the request, so that a smaller one may do.
+    /// Whether the server rejected the request itself, so that a smaller one may succeed.
     var isAboutRequest: Bool {
         switch kind {
-        // gRPC itself refuses what is larger than a message may be, with a code of its own.
+        // gRPC rejects an oversized message with this code, which is otherwise retryable.
         case .refused(.resourceExhausted): cause.hasPrefix("grpc: ")
         case .refused: !mayPass
         case .invalidEndpoint, .unreachable, .timedOut, .outcomeUnknown, .invalidAnswer, .cancelled:

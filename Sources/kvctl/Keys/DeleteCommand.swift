@@ -27,7 +27,7 @@ struct DeleteCommand: AsyncParsableCommand {
     func validate() throws {
         guard range.hasKey else {
             throw ValidationError(
-                "the key is missing; is a variable unset? To delete every key, say "
+                "the key is missing; check for an unset variable. To delete every key, run "
                     + "kvctl del --prefix \"\"")
         }
     }
@@ -65,7 +65,7 @@ struct DeleteCommand: AsyncParsableCommand {
         response.prevKvs = found.kvs
         Output.write(globals.printer.delete(response))
         if found.count == 0 { await range.noteNoMatch(client) }
-        Output.note("kvctl: nothing was deleted; without --dry-run it would be")
+        Output.note("kvctl: dry run; nothing was deleted")
     }
 
     private var checkCommand: String {

@@ -34,7 +34,7 @@ struct EditCommand: AsyncParsableCommand {
             try await openEditor(file)
             text = Self.edited(try FileIO.read(file), from: old, isNew: current == nil)
         } catch {
-            // Kept only if there is something of the user's in it.
+            // Keep the draft only if the user has changed it.
             if let draft = try? FileIO.read(file), draft != old {
                 Output.note("kvctl: your text is in \(file)")
             } else {
@@ -53,7 +53,7 @@ struct EditCommand: AsyncParsableCommand {
         let response: Etcd.TxnResponse
         let writer: ChangeWriter
         do {
-            // Its time begins now, not when the editor opened.
+            // Start a confirmed commit's deadline now, not when the editor opened.
             writer = try await ChangeWriter(client, change)
             response = try await writing(check: check) { () throws(KVClientError) in
                 try await writer.txn(request)
@@ -64,7 +64,7 @@ struct EditCommand: AsyncParsableCommand {
         }
         guard response.succeeded else {
             throw CommandFailure(
-                "\(key) was changed by somebody else while you edited; nothing is saved. "
+                "another client changed \(key) while you were editing, so nothing was saved. "
                     + "Your text is in \(file)")
         }
         Self.remove(file)
@@ -72,7 +72,7 @@ struct EditCommand: AsyncParsableCommand {
         writer.tellHowToKeep(globals)
     }
 
-    /// A transaction that writes only over what was read, and keeps the key's lease.
+    /// A transaction that writes only if the key is unchanged since the read, and keeps its lease.
     func saveRequest(_ text: [UInt8], over current: Etcd.KeyValue?) -> Etcd.TxnRequest {
         var compare = Etcd.Compare()
         compare.key = Data(key.rawBytes)
@@ -91,7 +91,8 @@ struct EditCommand: AsyncParsableCommand {
         return request
     }
 
-    /// What to save, or nil. Editors end a file with a newline; a value that had none keeps none.
+    /// The value to save; nil if it is unchanged. Editors append a newline, which is removed if the
+    /// old value had none.
     static func edited(_ text: [UInt8], from old: [UInt8], isNew: Bool) -> [UInt8]? {
         var text = text
         let newline = UInt8(ascii: "\n")
@@ -99,11 +100,12 @@ struct EditCommand: AsyncParsableCommand {
         return text == old ? nil : text
     }
 
-    /// In a folder of its own, under the key's last part, so that the editor knows the syntax.
+    /// Creates the draft in a private directory, named after the key's last segment so that the
+    /// editor detects the syntax.
     private func draftFile() throws(CommandFailure) -> String {
         let base = UsualSettings.environment("TMPDIR") ?? "/tmp"
         var template = "\(base)/kvctl-edit-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
-        guard mkdtemp(&template) != nil else { throw FileIO.failure("can't write into", base) }
+        guard mkdtemp(&template) != nil else { throw FileIO.failure("cannot write to", base) }
         let folder = String(rawBytes: template.dropLast().map { UInt8(bitPattern: $0) })
         let name = key.split(separator: "/").last.map(String.init) ?? "value"
         let isPlain = name != "." && name != ".." && name.utf8.count < 200
@@ -125,7 +127,7 @@ struct EditCommand: AsyncParsableCommand {
         let status = await child.wait()
         guard status == 0 else {
             throw CommandFailure(
-                "\(editor) ended with exit code \(status); nothing is saved")
+                "\(editor) exited with code \(status), so nothing was saved")
         }
     }
 }

@@ -1,6 +1,6 @@
 import KVClient
 
-/// Lists what is right below a prefix, whatever number of keys lies in the folders there.
+/// Lists the direct children of a prefix, skipping over the keys of large subdirectories.
 struct FolderListing {
     private static let fewestKeys: Int64 = 256
     private static let mostKeys: Int64 = 50_000
@@ -13,7 +13,7 @@ struct FolderListing {
         scan = RangeScan(client, Folder.keys(prefix, pageKeys: Self.fewestKeys))
     }
 
-    /// Hands out the names in order, all of one revision.
+    /// Passes the names to `take` in order, all read at one revision.
     mutating func read(_ take: ([UInt8]) -> Void) async throws {
         while let pairs = try await scan.next() {
             var nameCount = 0

@@ -4,7 +4,7 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// Which keys a command means.
+/// The arguments that select a key or a range.
 struct RangeArguments: ParsableArguments {
     @Argument(
         help: ArgumentHelp("The key, prefix or start of the range.", valueName: "key"))
@@ -21,20 +21,21 @@ struct RangeArguments: ParsableArguments {
 
     func validate() throws {
         if prefix && fromKey {
-            throw ValidationError("--prefix and --from-key exclude each other")
+            throw ValidationError("--prefix and --from-key are mutually exclusive")
         }
         if rangeEnd != nil, prefix || fromKey {
-            throw ValidationError("give a range end, or --prefix, or --from-key")
+            throw ValidationError("a range end cannot be combined with --prefix or --from-key")
         }
         if key.isEmpty, !prefix, !fromKey {
-            throw ValidationError("which key? An empty one needs --prefix or --from-key")
+            throw ValidationError(
+                "the key is missing; an empty key requires --prefix or --from-key")
         }
     }
 
     var key: String { first ?? "" }
 
-    /// False if no key was given at all, as by a shell whose variable isn't set. Reading then means
-    /// every key.
+    /// False if the argument is missing, as with an unset shell variable. A read then covers all
+    /// keys.
     var hasKey: Bool { first != nil }
 
     var range: KeyRange {
@@ -103,13 +104,15 @@ struct GetCommand: AsyncParsableCommand {
 
     func validate() throws {
         if subscriber.text != nil, sortBy != nil || order != nil || consistency == .serializable {
-            throw ValidationError("--as excludes --sort-by, --order and --consistency s")
+            throw ValidationError(
+                "--as cannot be combined with --sort-by, --order or --consistency s")
         }
         if [keysOnly, printValueOnly, raw].filter({ $0 }).count > 1 {
-            throw ValidationError("--keys-only, --print-value-only and --raw exclude one another")
+            throw ValidationError(
+                "--keys-only, --print-value-only and --raw are mutually exclusive")
         }
         if raw, !range.isSingleKey || countOnly || globals.writeOut != .simple || globals.hex {
-            throw ValidationError("--raw is for one key, without another form of output")
+            throw ValidationError("--raw requires a single key and no other output flag")
         }
     }
 
@@ -124,7 +127,7 @@ struct GetCommand: AsyncParsableCommand {
         switch order {
         case .ascend: request.sortOrder = .ascend
         case .descend: request.sortOrder = .descend
-        // Named explicitly, because without an order the limit is applied before sorting.
+        // Set the order explicitly, because without one the limit is applied before sorting.
         case nil: request.sortOrder = sortBy == nil ? .none : .ascend
         }
         return request
@@ -139,12 +142,12 @@ struct GetCommand: AsyncParsableCommand {
             keysOnly ? .keys : printValueOnly ? .values : .keysAndValues
         Output.write(globals.printer.get(response, content: content, isCountOnly: countOnly))
         if range.isSingleKey, response.count == 0, !countOnly {
-            throw CommandFailure("there is no key \"\(range.key)\"")
+            throw CommandFailure("key \"\(range.key)\" not found")
         }
     }
 }
 
-/// What `get` sorts by.
+/// The values of `--sort-by`.
 enum SortKey: String, CaseIterable {
     case create, key, modify, value, version
 
@@ -159,18 +162,18 @@ enum SortKey: String, CaseIterable {
     }
 }
 
-/// How `get` sorts.
+/// The values of `--order`.
 enum SortDirection: String, CaseIterable {
     case ascend, descend
 }
 
-/// Which state `get` reads.
+/// The values of `--consistency`.
 enum Consistency: String, CaseIterable {
     case linearizable = "l"
     case serializable = "s"
 }
 
-// etcdctl takes these in either case.
+// Like etcdctl, ignore case.
 
 extension SortKey: ExpressibleByArgument {
     init?(argument: String) { self.init(rawValue: argument.lowercased()) }

@@ -1,21 +1,21 @@
-/// Sorted keys, drawn as a tree or written as nested JSON. Millions are held as little more than
-/// their bytes.
+/// Sorted keys, printed as a tree or as nested JSON. They share one buffer, so millions need little
+/// more memory than their bytes.
 struct KeyForest {
     private static let slash = UInt8(ascii: "/")
 
     private var bytes: [UInt8] = []
-    /// Where each key ends in `bytes`.
+    /// The end offset of each key in `bytes`.
     private var ends: [Int] = []
 
     var count: Int { ends.count }
 
-    /// Takes the next key, without the prefix that all have.
+    /// Appends the next key, without the common prefix.
     mutating func add(_ key: some Sequence<UInt8>) {
         bytes += key
         ends.append(bytes.count)
     }
 
-    /// A name at one level: a key, or a folder with the keys below it.
+    /// A node of the tree: a key, or a directory with its range of keys.
     private struct Entry {
         let name: ArraySlice<UInt8>
         let keys: Range<Int>
@@ -26,14 +26,14 @@ struct KeyForest {
         bytes[(index == 0 ? 0 : ends[index - 1])..<ends[index]]
     }
 
-    /// The entry that begins with the first of these keys; `depth` bytes of each are above it.
+    /// The node that starts at the first of these keys, after skipping `depth` bytes of each.
     private func entry(_ keys: Range<Int>, depth: Int) -> Entry {
         let rest = key(keys.lowerBound).dropFirst(depth)
         guard let slash = rest.firstIndex(of: Self.slash) else {
             return Entry(name: rest, keys: keys.prefix(1), isFolder: false)
         }
         let name = rest[...slash]
-        // Keys of one folder stand together; the first one behind them is found by halving.
+        // A directory's keys are contiguous, so binary search finds its end.
         var (inside, outside) = (keys.lowerBound, keys.upperBound)
         while outside - inside > 1 {
             let middle = inside + (outside - inside) / 2
@@ -48,7 +48,7 @@ struct KeyForest {
 
     private enum Step {
         case entry(Entry, isLast: Bool)
-        /// The end of the innermost open folder.
+        /// The end of the innermost open directory.
         case end(isLast: Bool)
     }
 
@@ -67,7 +67,6 @@ struct KeyForest {
         }
     }
 
-    /// Draws the tree.
     func draw(
         to output: inout BufferedOutput, _ text: (ArraySlice<UInt8>, _ isFolder: Bool) -> [UInt8]
     ) {
@@ -85,7 +84,7 @@ struct KeyForest {
         }
     }
 
-    /// Writes an array of entries; folders have `children`.
+    /// Writes an array of nodes. Directories have `children`.
     func writeJSON(to output: inout BufferedOutput) {
         output.raw("[".utf8)
         walk { step in

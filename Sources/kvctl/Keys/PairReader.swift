@@ -1,8 +1,8 @@
 import KVClient
 
-/// Reads all pairs of a range at one revision, in the order of their keys, and holds few at once.
+/// Reads a range in key order at one revision, in pages that are sized to bound memory.
 struct PairReader {
-    /// Values may be large.
+    /// The first page is small, because values may be large.
     private static let fewestPairs: Int64 = 32
     private static let mostPairs: Int64 = 512
     private static let wantedBytes = 1 << 20
@@ -11,7 +11,7 @@ struct PairReader {
     private let range: KeyRange
     private let revision: Int64
 
-    /// - Parameter revision: 0 for the newest.
+    /// - Parameter revision: 0 for the latest.
     init(_ client: KVClient, _ range: KeyRange, revision: Int64 = 0) {
         self.client = client
         self.range = range

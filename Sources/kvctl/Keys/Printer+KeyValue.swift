@@ -1,6 +1,6 @@
 import KVClient
 
-/// What of each key is printed.
+/// The parts of each pair to print.
 enum KeyContent {
     case keysAndValues
     case keys
@@ -66,7 +66,7 @@ extension Printer {
             text.line(bytes(kv.value))
         case .keys:
             text.line(bytes(kv.key))
-            text.line("")  // etcdctl prints the empty value, and scripts count on it.
+            text.line("")  // etcdctl prints the empty value, and scripts rely on it.
         case .values: text.line(bytes(kv.value))
         }
     }

@@ -52,7 +52,8 @@ struct PutCommand: AsyncParsableCommand {
     func validate() throws {
         let sources = [value != nil, file != nil, fromRev != nil, ignoreValue]
         if sources.count(where: { $0 }) > 1 {
-            throw ValidationError("give one of a value, --file, --from-rev and --ignore-value")
+            throw ValidationError(
+                "a value, --file, --from-rev and --ignore-value are mutually exclusive")
         }
         if let fromRev, fromRev <= 0 { throw ValidationError("--from-rev must be positive") }
     }
@@ -76,17 +77,17 @@ struct PutCommand: AsyncParsableCommand {
         return value == "-" ? try FileIO.readStandardInput() : value.rawBytes
     }
 
-    /// Nobody said where the value comes from. In a script without input that is an unset variable,
-    /// which must not wipe what is stored.
+    /// Reads stdin when no source is specified. Empty input is an error, because in a script it
+    /// usually means an unset variable, which must not erase the value.
     private func unnamedInput() throws -> [UInt8] {
         if Output.isTerminal(STDIN_FILENO) {
-            Output.note("kvctl: type the value; Ctrl-D at the beginning of a line ends it")
+            Output.note("kvctl: type the value; press Ctrl-D on an empty line to finish")
         }
         let value = try FileIO.readStandardInput()
         guard !value.isEmpty else {
             throw CommandFailure.usage(
-                "the value is missing, and there is no input; is a variable unset? To store an "
-                    + "empty value, say kvctl put \(key.shellQuoted) \"\"")
+                "the value is missing and stdin is empty; check for an unset variable. To store an "
+                    + "empty value, run kvctl put \(key.shellQuoted) \"\"")
         }
         return value
     }
@@ -99,20 +100,20 @@ struct PutCommand: AsyncParsableCommand {
             found = try await client.range(request).kvs.first
         } catch {
             guard error.cause == EtcdError.compacted.message else { throw error }
-            // What people changed is kept beyond that.
+            // The change history retains manual changes after compaction.
             var reader = try await PastReader(client, Subtree(text: key, isKey: true))
             let state = try await reader.state(at: .revision(revision))
             guard state.unknown.isEmpty else {
                 throw CommandFailure(
-                    "nobody kept what \(key) was at revision \(revision); kvctl history \(key.shellQuoted) shows "
-                        + "what is known")
+                    "the value of \(key) at revision \(revision) is not retained; kvctl history "
+                        + "\(key.shellQuoted) lists the known values")
             }
             found = state.pairs[Data(key.rawBytes)]
         }
         guard let pair = found else {
             throw CommandFailure(
-                "\(key) didn't exist at revision \(revision); kvctl history \(key.shellQuoted) "
-                    + "shows what it was when")
+                "\(key) did not exist at revision \(revision); kvctl history \(key.shellQuoted) "
+                    + "lists its revisions")
         }
         return [UInt8](pair.value)
     }

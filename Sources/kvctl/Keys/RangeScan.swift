@@ -9,12 +9,12 @@ struct RangeScan {
     var request: Etcd.RangeRequest
 
     init(_ client: KVClient, _ request: Etcd.RangeRequest) {
-        precondition(request.limit > 0, "a page needs a limit")
+        precondition(request.limit > 0, "paging requires a limit above 0")
         self.client = client
         self.request = request
     }
 
-    /// The next pairs, never none; nil at the end.
+    /// The next page, which is never empty; nil at the end.
     mutating func next() async throws(KVClientError) -> [Etcd.KeyValue]? {
         guard !isAtEnd else { return nil }
         let page = try await client.range(request)
@@ -29,7 +29,7 @@ struct RangeScan {
     mutating func skip(_ prefix: [UInt8]) {
         let next = KeyRange.prefixEnd(prefix)
         request.key = Data(next)
-        // `\0` stands for "no end".
+        // `\0` means that there is no upper bound.
         let isInside =
             request.rangeEnd == Data([0]) || next.lexicographicallyPrecedes(request.rangeEnd)
         if next == [0] || !isInside { isAtEnd = true }

@@ -50,16 +50,16 @@ struct ListCommand: AsyncParsableCommand {
     }
 }
 
-/// Keys as folders.
+/// Treats key prefixes that end in a slash as directories.
 enum Folder {
-    /// What keys in a folder begin with.
+    /// The prefix with a trailing slash, unless it is empty.
     static func prefix(_ folder: String) -> [UInt8] {
         let bytes = folder.rawBytes
         return bytes.isEmpty || bytes.last == UInt8(ascii: "/")
             ? bytes : bytes + [UInt8(ascii: "/")]
     }
 
-    /// A request for the keys below a prefix, without their values, a page at a time.
+    /// A paged request for the keys under a prefix, without their values.
     static func keys(_ prefix: [UInt8], pageKeys: Int64) -> Etcd.RangeRequest {
         var request = Etcd.RangeRequest.keys(.prefix(prefix))
         request.keysOnly = true
@@ -68,7 +68,7 @@ enum Folder {
     }
 }
 
-/// Reduces sorted keys to the names right below a prefix.
+/// Reduces sorted keys to the direct children of a prefix.
 struct FolderLister {
     let prefix: [UInt8]
     private(set) var lastFolder: [UInt8]?
@@ -77,7 +77,7 @@ struct FolderLister {
         self.prefix = prefix
     }
 
-    /// The name that a key adds to the list, or nil if it is in a folder that is listed.
+    /// The name that a key adds to the listing; nil if its directory is already listed.
     mutating func take(_ key: [UInt8]) -> [UInt8]? {
         if let lastFolder, key.starts(with: lastFolder) { return nil }
         guard let slash = key.dropFirst(prefix.count).firstIndex(of: UInt8(ascii: "/")) else {
@@ -87,7 +87,7 @@ struct FolderLister {
         return lastFolder
     }
 
-    /// Where to read on: behind a whole folder, if the last key was in one.
+    /// The key to continue from, which skips the rest of a listed directory.
     func next(after key: [UInt8]) -> [UInt8] {
         if let lastFolder, key.starts(with: lastFolder) { return KeyRange.prefixEnd(lastFolder) }
         return key + [0]

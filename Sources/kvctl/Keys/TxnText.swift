@@ -3,8 +3,8 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// A transaction as etcdctl reads it: conditions, then what to do if they hold, then what to do if
-/// not; each part ends with an empty line or the end of input.
+/// Parses a transaction in etcdctl's format: comparisons, operations on success, and operations on
+/// failure. Each section ends with an empty line or the end of the input.
 ///
 ///     mod("key") > "0"
 ///
@@ -17,7 +17,7 @@ struct TxnText {
         case success
         case failure
 
-        /// What etcdctl asks for interactively.
+        /// etcdctl's prompt for the section.
         var prompt: String {
             switch self {
             case .compares: "compares:"
@@ -30,9 +30,9 @@ struct TxnText {
     private(set) var request = Etcd.TxnRequest()
     private(set) var part: Part? = .compares
 
-    /// Takes the next line, without its end.
+    /// Parses the next line, without its line ending.
     ///
-    /// - Returns: true if a part has ended.
+    /// - Returns: true if the line ended a section.
     mutating func take(_ line: String) throws(CommandFailure) -> Bool {
         guard let part else { return false }
         let words = line.drop { $0 == " " || $0 == "\t" }
@@ -61,7 +61,7 @@ struct TxnText {
         guard scanner.skip(")") else { throw malformed(") is missing") }
         let mark = scanner.mark()
         guard let value = try scanner.quoted() else { throw malformed("the value needs quotes") }
-        guard scanner.isAtEnd else { throw malformed("something follows the value") }
+        guard scanner.isAtEnd else { throw malformed("unexpected text after the value") }
 
         var compare = Etcd.Compare()
         compare.key = Data(key)
@@ -70,11 +70,11 @@ struct TxnText {
         case "!=": compare.result = .notEqual
         case ">": compare.result = .greater
         case "<": compare.result = .less
-        default: throw malformed("\"\(mark)\" is none of = != > <")
+        default: throw malformed("\"\(mark)\" is not one of = != > <")
         }
         func number() throws(CommandFailure) -> Int64 {
             guard let number = Int64(String(decoding: value, as: UTF8.self)) else {
-                throw malformed("the value is no number")
+                throw malformed("the value is not an integer")
             }
             return number
         }
@@ -94,10 +94,10 @@ struct TxnText {
         case "lease":
             compare.target = .lease
             guard let lease = LeaseText(argument: String(decoding: value, as: UTF8.self)) else {
-                throw malformed("the value is no lease id")
+                throw malformed("the value is not a lease ID")
             }
             compare.lease = lease.id
-        default: throw malformed("\"\(target)\" is none of ver, create, mod, val, lease")
+        default: throw malformed("\"\(target)\" is not one of ver, create, mod, val, lease")
         }
         return compare
     }
@@ -123,7 +123,7 @@ struct TxnText {
                 operation.requestDeleteRange =
                     try DeleteCommand.parse(Array(words.dropFirst())).request
             default:
-                throw CommandFailure.usage("\"\(words[0])\" is none of get, put and del")
+                throw CommandFailure.usage("unknown operation \"\(words[0])\"; use get, put or del")
             }
         } catch let failure as CommandFailure {
             throw failure
@@ -134,8 +134,8 @@ struct TxnText {
     }
 }
 
-/// Reads words as etcdctl splits them: plain, in single quotes as they are, or in double quotes
-/// with Go's escapes.
+/// Splits words as etcdctl does: unquoted, literal in single quotes, or with Go's escapes in double
+/// quotes.
 struct WordScanner {
     private let bytes: [UInt8]
     private var position = 0
@@ -178,7 +178,7 @@ struct WordScanner {
         guard position < bytes.count else { return nil }
         if bytes[position] == UInt8(ascii: "'") {
             guard let end = bytes[(position + 1)...].firstIndex(of: UInt8(ascii: "'")) else {
-                throw .usage("a single quote isn't closed")
+                throw .usage("unterminated single quote")
             }
             defer { position = end + 1 }
             return Array(bytes[(position + 1)..<end])
@@ -189,7 +189,7 @@ struct WordScanner {
         return Array(bytes[start..<position])
     }
 
-    /// What stands in double quotes next, or nil if there are none.
+    /// The content of the next double-quoted string; nil if none follows.
     mutating func quoted() throws(CommandFailure) -> [UInt8]? {
         skipSpace()
         guard position < bytes.count, bytes[position] == UInt8(ascii: "\"") else { return nil }
@@ -201,11 +201,11 @@ struct WordScanner {
             if byte == UInt8(ascii: "\"") { return content }
             content += byte == UInt8(ascii: "\\") ? try escape() : [byte]
         }
-        throw .usage("a double quote isn't closed")
+        throw .usage("unterminated double quote")
     }
 
     private mutating func escape() throws(CommandFailure) -> [UInt8] {
-        guard position < bytes.count else { throw .usage("nothing follows a backslash") }
+        guard position < bytes.count else { throw .usage("the line ends with a backslash") }
         let byte = bytes[position]
         position += 1
         switch byte {
@@ -221,7 +221,7 @@ struct WordScanner {
         case UInt8(ascii: "u"), UInt8(ascii: "U"):
             let value = try number(digits: byte == UInt8(ascii: "u") ? 4 : 8, radix: 16)
             guard let scalar = Unicode.Scalar(value) else {
-                throw .usage("an escape names no character")
+                throw .usage("an escape is not a valid Unicode code point")
             }
             return Array(String(Character(scalar)).utf8)
         case UInt8(ascii: "0")...UInt8(ascii: "7"):

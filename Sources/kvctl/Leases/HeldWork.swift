@@ -3,8 +3,8 @@ import Glibc
 import KVClient
 import Settings
 
-/// What `kvctl lock` and `kvctl elect` do while they have the lock, or lead: run a command, or wait for a
-/// signal.
+/// Holds a lock or leadership for `kvctl lock` and `kvctl elect`, while a command runs or until a
+/// signal arrives.
 struct HeldWork {
     let globals: GlobalOptions
     let name: [UInt8]
@@ -12,7 +12,7 @@ struct HeldWork {
     let ttlSeconds: Int64
     let command: [String]
 
-    /// Ends with the command's exit code.
+    /// Runs the command, and exits with its exit code.
     func run() async throws {
         let client = try globals.makeClient()
         let current = CurrentChild()
@@ -26,7 +26,7 @@ struct HeldWork {
         let forwarder = Task {
             for await signal in signals.arrivals {
                 await current.take(signal)
-                // A command that was asked to end ends by itself, and the lock with it.
+                // A running command has received the signal. The lock is released when it exits.
                 guard signal.asksForEnd, await !current.isRunning else { continue }
                 if await !idling.end() { holding.cancel() }
             }
@@ -66,7 +66,7 @@ struct HeldWork {
         let status = await withTaskCancellationHandler {
             await child.wait()
         } onCancel: {
-            // Somebody else may have the lock in a moment.
+            // Stop the command, because another client may acquire the lock at any time.
             child.signal(SIGTERM)
         }
         await current.ended()
@@ -74,7 +74,7 @@ struct HeldWork {
     }
 }
 
-/// Waits for the signal that ends what has no command: such an end is a success.
+/// Waits for a termination signal when there is no command. That exit is a success.
 private actor Idling {
     private var waiter: CheckedContinuation<Void, Never>?
     private var isOver = false
@@ -89,7 +89,7 @@ private actor Idling {
         }
     }
 
-    /// False if nobody waited.
+    /// Ends the wait. Returns false if no task was waiting.
     @discardableResult
     func end() -> Bool {
         isOver = true

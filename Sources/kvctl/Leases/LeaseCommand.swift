@@ -15,8 +15,8 @@ struct LeaseCommand: AsyncParsableCommand {
     struct Grant: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Grant a lease.")
 
-        @Argument(help: "The time to live (TTL) in seconds.")
-        var ttl: Int64
+        @Argument(help: "The time to live (TTL), in seconds or with a unit: 90, 90s, 5m.")
+        var ttl: LeaseTTL
 
         @OptionGroup var globals: GlobalOptions
 
@@ -24,7 +24,7 @@ struct LeaseCommand: AsyncParsableCommand {
             let client = try globals.makeClient()
             let response = try await writing(check: "kvctl lease list") {
                 () throws(KVClientError) in
-                try await client.leaseGrant(ttlSeconds: ttl)
+                try await client.leaseGrant(ttlSeconds: ttl.seconds)
             }
             Output.write(globals.printer.leaseGrant(response))
         }
@@ -74,7 +74,7 @@ struct LeaseCommand: AsyncParsableCommand {
                     ttlSeconds = response.ttl
                 } catch {
                     guard error.mayPass, !once else { throw error }
-                    Output.complain("\(error); trying again")
+                    Output.complain("\(error); retrying")
                 }
                 if ttlSeconds == 0 { throw CommandFailure("") }
                 if once { return }

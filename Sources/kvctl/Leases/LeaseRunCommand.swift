@@ -3,7 +3,7 @@ import ClientCommand
 import KVClient
 import Settings
 
-/// `kvctl lease run`: a registration that lives with a process.
+/// `kvctl lease run`: keys that exist for as long as a command runs.
 struct LeaseRunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Hold a lease while a command runs.",
@@ -17,11 +17,11 @@ struct LeaseRunCommand: AsyncParsableCommand {
             receives TERM if kvctl is killed. If a signal ends the command, its remaining child \
             processes receive TERM too.
 
-              kvctl lease run --ttl 10 --put /services/web/1=10.0.0.1:80 -- ./server
+              kvctl lease run --ttl 10s --put /services/web/1=10.0.0.1:80 -- ./server
             """)
 
-    @Option(help: "Lease TTL: seconds until the keys expire if kvctl is killed.")
-    var ttl: Int64 = 10
+    @Option(help: "Lease TTL: the time until the keys expire if kvctl is killed.")
+    var ttl: LeaseTTL = .standard
 
     @Option(
         help: ArgumentHelp(
@@ -34,14 +34,14 @@ struct LeaseRunCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        if command.isEmpty { throw ValidationError("which command? It goes behind --") }
-        if ttl <= 0 { throw ValidationError("--ttl must be positive") }
+        if command.isEmpty { throw ValidationError("the command is missing; put it after --") }
+        if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
     }
 
     func run() async throws {
         let client = try globals.makeClient()
         let pairs = put
-        let session = LeaseSession(client, ttlSeconds: ttl, onChange: Self.report) {
+        let session = LeaseSession(client, ttlSeconds: ttl.seconds, onChange: Self.report) {
             (client, lease) throws(KVClientError) in
             for pair in pairs { try await client.put(pair.key, pair.value, lease: lease) }
         }
@@ -75,13 +75,13 @@ struct LeaseRunCommand: AsyncParsableCommand {
             try await session.end()
         } catch {
             if error.kind != .refused(.notFound) {
-                Output.complain("\(error); the lease ends by itself within \(ttl) s")
+                Output.complain("\(error); the lease expires within \(ttl)")
             }
         }
         if status != 0 { throw CommandFailure("", status: status) }
     }
 
-    /// Keeps the session alive until the command has ended.
+    /// Renews the lease until the command exits.
     private static func hold(
         _ session: LeaseSession, while child: ChildProcess, _ current: CurrentChild
     ) async -> Int32 {
@@ -89,7 +89,7 @@ struct LeaseRunCommand: AsyncParsableCommand {
             do throws(KVClientError) {
                 try await session.run()
             } catch {
-                Output.complain("the registration has ended: \(error)")
+                Output.complain("stopped renewing the lease: \(error)")
             }
         }
         let status = await child.wait()
@@ -103,17 +103,17 @@ struct LeaseRunCommand: AsyncParsableCommand {
     private static func report(_ state: LeaseSession.State) {
         switch state {
         case .active(let id, let ttl):
-            Output.note("kvctl: lease \(LeaseText.hex(id)) holds, TTL \(ttl) s")
-        case .unsure(_, let error): Output.complain("\(error); renewing again")
+            Output.note("kvctl: lease \(LeaseText.hex(id)) is active, TTL \(ttl) s")
+        case .unsure(_, let error): Output.complain("\(error); retrying the renewal")
         case .lost(let id):
             Output.complain("lease \(LeaseText.hex(id)) was lost; granting a new one")
-        case .reestablishing(let error): Output.complain("\(error); granting again")
+        case .reestablishing(let error): Output.complain("\(error); retrying the grant")
         case .idle, .ended: break
         }
     }
 }
 
-/// `KEY=VALUE`; the value may hold further equals signs.
+/// A `KEY=VALUE` argument. The value may contain further equals signs.
 struct KeyValueText: ExpressibleByArgument, Equatable, Sendable {
     let key: [UInt8]
     let value: [UInt8]

@@ -1,7 +1,7 @@
 import ArgumentParser
 import EtcdWire
 
-/// A lease id as etcdctl writes it: hexadecimal, without prefix.
+/// A lease ID in etcdctl's format: hexadecimal, without a prefix.
 struct LeaseText: ExpressibleByArgument, Equatable, CustomStringConvertible {
     let id: Int64
 
@@ -17,6 +17,6 @@ struct LeaseText: ExpressibleByArgument, Equatable, CustomStringConvertible {
 
     var description: String { Self.hex(id) }
 
-    /// Sixteen digits.
+    /// Formats an ID with sixteen digits.
     static func hex(_ id: Int64) -> String { leaseText(id) }
 }

@@ -20,8 +20,8 @@ struct LockCommand: AsyncParsableCommand {
               kvctl lock backups/nightly -- ./backup.sh
             """)
 
-    @Option(help: "Lease TTL: seconds until the lock is released if kvctl is killed.")
-    var ttl: Int64 = 10
+    @Option(help: "Lease TTL: the time until the lock is released if kvctl is killed.")
+    var ttl: LeaseTTL = .standard
 
     @OptionGroup var globals: GlobalOptions
 
@@ -32,12 +32,13 @@ struct LockCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        if ttl <= 0 { throw ValidationError("--ttl must be positive") }
+        if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
     }
 
     func run() async throws {
         try await HeldWork(
-            globals: globals, name: name.rawBytes, value: [], ttlSeconds: ttl, command: command
+            globals: globals, name: name.rawBytes, value: [], ttlSeconds: ttl.seconds,
+            command: command
         ).run()
     }
 }
@@ -60,8 +61,8 @@ struct ElectCommand: AsyncParsableCommand {
     @Flag(name: .shortAndLong, help: "Observe the election without campaigning.")
     var listen = false
 
-    @Option(help: "Lease TTL: seconds until leadership is released if kvctl is killed.")
-    var ttl: Int64 = 10
+    @Option(help: "Lease TTL: the time until leadership is released if kvctl is killed.")
+    var ttl: LeaseTTL = .standard
 
     @OptionGroup var globals: GlobalOptions
 
@@ -75,14 +76,14 @@ struct ElectCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        if ttl <= 0 { throw ValidationError("--ttl must be positive") }
+        if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
         if listen, proposal != nil || !command.isEmpty {
             throw ValidationError(
-                "--listen only follows: it takes neither a proposal nor a command")
+                "--listen cannot be combined with a proposal or a command")
         }
         if !listen, proposal == nil {
             throw ValidationError(
-                "what do others read of this candidate? kvctl elect NAME PROPOSAL")
+                "the proposal is missing; run kvctl elect NAME PROPOSAL, or add --listen")
         }
     }
 
@@ -90,11 +91,11 @@ struct ElectCommand: AsyncParsableCommand {
         guard listen else {
             return try await HeldWork(
                 globals: globals, name: name.rawBytes, value: (proposal ?? "").rawBytes,
-                ttlSeconds: ttl, command: command
+                ttlSeconds: ttl.seconds, command: command
             ).run()
         }
         try await globals.makeClient().followLeader(of: name.rawBytes) { leader in
-            guard let leader else { return Output.note("kvctl: nobody leads") }
+            guard let leader else { return Output.note("kvctl: the election has no leader") }
             var answer = Etcd.RangeResponse()
             answer.kvs = [leader]
             answer.count = 1

@@ -80,7 +80,7 @@ extension Printer {
         return text.bytes
     }
 
-    /// Lease answers carry the header's fields beside their own.
+    /// etcdctl prints the header's fields of a lease response at the top level.
     private static func flat(
         _ header: Etcd.ResponseHeader, _ build: (inout JSONObject) -> Void
     ) -> JSON {

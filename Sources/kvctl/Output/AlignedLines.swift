@@ -1,10 +1,10 @@
 import ClientCommand
 
-/// Lines whose cells stand below each other, without borders.
+/// Rows with aligned columns and no borders.
 struct AlignedLines {
     private var rows: [[String]] = []
 
-    /// All rows have as many cells; the last may have any length.
+    /// Appends a row. All rows must have the same number of cells.
     mutating func add(_ row: [String]) { rows.append(row.map(TerminalLines.escaped)) }
 
     var text: String {

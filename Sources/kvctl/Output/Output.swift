@@ -2,37 +2,36 @@ import ClientCommand
 import Glibc
 import Settings
 
-/// The program's two streams: data goes to stdout, all else to stderr.
+/// The output streams. Data goes to stdout, and everything else to stderr.
 enum Output {
-    /// Data.
+    /// Writes data to stdout, unescaped.
     static func write(_ bytes: [UInt8]) {
         put(bytes, to: STDOUT_FILENO)
     }
 
-    /// Data.
     static func write(_ text: String) {
         put(text.rawBytes, to: STDOUT_FILENO)
     }
 
-    /// One line for the person at the terminal. Like all text on stderr, it is escaped here.
+    /// Prints one line on stderr. Like all text on stderr, it is escaped here.
     static func note(_ text: String) { note(lines: [text]) }
 
     static func note(lines: [String]) {
         put(TerminalLines.bytes(lines), to: STDERR_FILENO)
     }
 
-    /// Text without a line's end for the person at the terminal.
+    /// Prints a prompt or progress text on stderr, without a newline.
     static func hint(_ text: String) {
         put(Style.plain(text), to: STDERR_FILENO)
     }
 
-    /// A `Printer`'s text, which it has escaped, for the person at the terminal.
+    /// Prints a `Printer`'s output, which is already escaped, on stderr.
     static func preview(_ printed: [UInt8]) { put(printed, to: STDERR_FILENO) }
 
     /// Erases what `hint` wrote.
     static func clearHint() { put(Array("\r\u{1b}[K".utf8), to: STDERR_FILENO) }
 
-    /// A line about what went wrong.
+    /// Prints an error, with the program's name as its prefix.
     static func complain(_ text: String) { complain(lines: [text]) }
 
     static func complain(lines: [String]) {
@@ -47,19 +46,19 @@ enum Output {
     private static func put(_ bytes: [UInt8], to descriptor: Int32) {
         var position = 0
         while position < bytes.count {
-            // The kernel reads `$0.count` bytes at most.
+            // The length is that of the buffer, so write cannot overrun it.
             let count = bytes[position...].withUnsafeBytes {
                 Glibc.write(descriptor, $0.baseAddress, $0.count)
             }
             if count > 0 {
                 position += count
             } else if errno == EAGAIN {
-                // Another process made the terminal non-blocking; wait until it takes more.
+                // Another process made the terminal non-blocking; wait until it is writable.
                 var waiting = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                 _ = poll(&waiting, 1, -1)
             } else if errno != EINTR {
-                // The reader is gone, as in `kvctl get … | head`. Work goes on without those who
-                // listened to its notes.
+                // The reader has exited, as in `kvctl get … | head`. A closed stderr does not stop
+                // the command.
                 guard descriptor == STDOUT_FILENO else { return }
                 exit(ExitStatus.failure)
             }
@@ -67,16 +66,16 @@ enum Output {
     }
 }
 
-/// Many lines of data, written in large pieces.
+/// Buffers many lines for stdout.
 struct BufferedOutput {
     private static let pieceBytes = 1 << 16
-    /// What isn't written yet.
+    /// The bytes that have not been written yet.
     private(set) var bytes: [UInt8] = []
 
-    /// Text, which is escaped.
+    /// Appends an escaped line.
     mutating func line(_ text: String) { line(Style.plain(text)) }
 
-    /// Bytes as they are.
+    /// Appends a line without escaping it.
     mutating func line(_ content: [UInt8]) {
         bytes += content
         bytes.append(UInt8(ascii: "\n"))
@@ -88,14 +87,14 @@ struct BufferedOutput {
         if bytes.count >= Self.pieceBytes { flush() }
     }
 
-    /// To be called at the end.
+    /// Writes the buffer. The caller must call this after the last line.
     mutating func flush() {
         Output.write(bytes)
         bytes.removeAll(keepingCapacity: true)
     }
 }
 
-/// Escapes text and colours it: on terminals only, and never where `NO_COLOR` is set.
+/// Escapes text, and colors it on a terminal unless `NO_COLOR` is set.
 enum Style {
     static func plain(_ text: String) -> [UInt8] { Array(TerminalLines.escaped(text).utf8) }
 
@@ -119,7 +118,7 @@ enum Style {
         paint(text, "34", descriptor)
     }
 
-    /// Asked once: some commands paint millions of lines.
+    /// Computed once, because some commands color millions of lines.
     private static let isPainted = [STDOUT_FILENO, STDERR_FILENO].map { descriptor in
         (descriptor, Output.isTerminal(descriptor) && getenv("NO_COLOR") == nil)
     }

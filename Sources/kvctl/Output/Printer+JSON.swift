@@ -2,7 +2,7 @@ import ClientCommand
 import JSONCoding
 import KVClient
 
-// The JSON of etcdctl: field names of the API, bytes in base64, zero values left out.
+// etcdctl's JSON format: the API's field names, bytes in base64, and zero values omitted.
 
 extension Printer {
     func jsonLine(_ json: JSON) -> [UInt8] {
@@ -98,7 +98,7 @@ extension Printer {
     }
 }
 
-/// Builds an object; numbers that are 0 are left out.
+/// Builds a JSON object, omitting numbers that are 0.
 struct JSONObject {
     private var members: [(String, JSON)] = []
 

@@ -3,21 +3,20 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// Turns answers into what is printed, in the chosen format. It only builds text; commands write
-/// it.
+/// Formats responses in the selected output format. Commands write the result.
 struct Printer {
     let format: OutputFormat
     let isHex: Bool
     /// The lease of a confirmed commit, which JSON output names as `confirmation_id`.
     var confirmation: Int64?
 
-    /// Bytes as they are, or as `\x66\x6f` with `--hex`.
+    /// The raw bytes, or `\x66\x6f` with `--hex`.
     func bytes(_ data: Data) -> [UInt8] {
         guard isHex else { return [UInt8](data) }
         return Array(data.map { "\\x" + Self.hexByte($0) }.joined().utf8)
     }
 
-    /// One line: text with its control characters spelled out, or else hexadecimal.
+    /// One line: UTF-8 with control characters escaped, or else hexadecimal.
     func cell(_ data: Data) -> String {
         guard !isHex, String(validating: data, as: UTF8.self) != nil else {
             return data.map { "\\x" + Self.hexByte($0) }.joined()
@@ -29,8 +28,7 @@ struct Printer {
     func block(_ data: Data) -> String {
         guard !isHex, String(validating: data, as: UTF8.self) != nil else { return cell(data) }
         var lines = data.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        // The end of the last line is no line of its own, and Windows ends them with two
-        // characters.
+        // Drop the trailing newline, and the CR of Windows line endings.
         if lines.count > 1, lines.last?.isEmpty == true { lines.removeLast() }
         return lines.map { cell($0.last == UInt8(ascii: "\r") ? $0.dropLast() : $0) }
             .joined(separator: "\n")
@@ -41,17 +39,17 @@ struct Printer {
     }
 }
 
-/// Bytes and lines put together.
+/// Accumulates output bytes, line by line.
 struct TextBuilder {
     private(set) var bytes: [UInt8] = []
 
-    /// Bytes as they are: data, and output that must match etcdctl's.
+    /// Appends a line without escaping it: data, or output that must match etcdctl's.
     mutating func line(_ content: [UInt8]) {
         bytes += content
         bytes.append(UInt8(ascii: "\n"))
     }
 
-    /// Text, which is escaped.
+    /// Appends an escaped line.
     mutating func line(_ text: String) {
         line(Style.plain(text))
     }

@@ -1,25 +1,25 @@
 import Glibc
 
-/// A line on the terminal that tells how far long work has come; nothing where there is none.
+/// A progress line on stderr. It is shown only on a terminal.
 struct ProgressLine {
     private let isShown = Output.isTerminal(STDERR_FILENO)
     private var text = ""
 
-    /// Shows a text in place of the last one.
+    /// Replaces the line's text.
     mutating func show(_ newText: String) {
         guard isShown, newText != text else { return }
         text = newText
         draw()
     }
 
-    /// Writes something else in between.
+    /// Clears the line while `body` prints, and then redraws it.
     func interrupt(_ body: () -> Void) {
         clear()
         body()
         draw()
     }
 
-    /// Takes the line away.
+    /// Removes the line.
     mutating func finish() {
         clear()
         text = ""

@@ -3,7 +3,7 @@ import ClientCommand
 /// A table with borders, as etcdctl draws it. A cell may have several lines.
 struct Table {
     private let header: [String]
-    /// Each with its cells' lines.
+    /// Indexed by row, column and line.
     private var rows: [[[String]]] = []
 
     init(_ header: [String]) {

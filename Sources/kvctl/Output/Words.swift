@@ -1,6 +1,6 @@
-/// Numbers with what they count.
+/// Pluralizes nouns.
 enum Words {
-    /// Such as `1 key` or `2 keys`.
+    /// Formats a count as `1 key` or `2 keys`.
     static func count(_ number: Int, _ name: String) -> String {
         "\(number) \(name)\(number == 1 ? "" : "s")"
     }

@@ -1,35 +1,35 @@
 import CGuard
-// Sources are thread-safe (this one is only cancelled here), but not marked so.
+// Dispatch sources are thread-safe, but not marked `Sendable`. This one is only cancelled here.
 @preconcurrency import Dispatch
 import Glibc
 
-/// Takes over the signals that people, terminals and supervisors send.
+/// Catches the signals that users, terminals and supervisors send.
 final class CaughtSignals: Sendable {
-    /// What is caught. SIGHUP stays alone if `nohup` started us.
+    /// The caught signals. SIGHUP stays ignored under `nohup`.
     static let numbers = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2]
 
-    /// One signal.
+    /// A received signal.
     struct Arrival: Sendable {
         let number: Int32
-        /// Ctrl-C and the like go to all processes in the foreground.
+        /// Whether the terminal sent it, as for Ctrl-C. It then went to all foreground processes.
         let isFromTerminal: Bool
-        /// When, on the monotonic clock.
+        /// The arrival time on the monotonic clock.
         let nanoseconds: Int64
 
-        /// False for signals that only tell a program something.
+        /// False for SIGUSR1 and SIGUSR2, which do not request termination.
         var asksForEnd: Bool { number != SIGUSR1 && number != SIGUSR2 }
     }
 
-    /// Signals as they come.
+    /// The signals, in order of arrival.
     let arrivals: AsyncStream<Arrival>
 
-    /// To be made once in a program.
+    /// Installs the handlers. A program may create only one instance.
     init() {
         let (stream, continuation) = AsyncStream.makeStream(
             of: Arrival.self, bufferingPolicy: .bufferingNewest(64))
         arrivals = stream
         let descriptor = martlet_catch_signals(Self.numbers, Int32(Self.numbers.count))
-        precondition(descriptor >= 0, "signals can't be caught: \(-descriptor)")
+        precondition(descriptor >= 0, "cannot install signal handlers: \(-descriptor)")
         let source = DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: .global())
         source.setEventHandler {
             while let note = Self.next(descriptor) {
@@ -47,7 +47,7 @@ final class CaughtSignals: Sendable {
     private static func next(_ descriptor: Int32) -> martlet_signal? {
         var note = martlet_signal()
         let size = MemoryLayout<martlet_signal>.size
-        // A note is smaller than what a pipe writes in one piece.
+        // A record is smaller than PIPE_BUF, so it is written and read atomically.
         return read(descriptor, &note, size) == size ? note : nil
     }
 

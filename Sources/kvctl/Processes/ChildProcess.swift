@@ -4,25 +4,26 @@ import Dispatch
 import Glibc
 import Settings
 
-/// A command that we started.
+/// A command that kvctl has started.
 struct ChildProcess: Sendable {
     let pid: pid_t
 
-    /// What a command gets on stdin.
+    /// The source of a command's stdin.
     enum Input {
         case inherited
         case bytes([UInt8])
     }
 
-    /// What we catch or ignore must reach the command as usual.
+    /// The signals that kvctl catches or ignores, which are reset to their defaults for the
+    /// command.
     private static let defaults = ([SIGPIPE] + CaughtSignals.numbers)
         .filter { martlet_outlives_terminal($0) == 0 }
 
-    /// Starts a command, looked up in PATH.
+    /// Starts a command, which is looked up in PATH.
     ///
     /// - Parameters:
-    ///   - environment: what is set on top of ours, or with nil left out of it.
-    ///   - reason: where the command may say why it fails.
+    ///   - environment: variables to add to kvctl's own; nil removes one.
+    ///   - reason: the file in which the command can explain a failure.
     static func start(
         _ command: [String], input: Input = .inherited, environment: [String: String?] = [:],
         reason: ReasonFile? = nil
@@ -47,7 +48,7 @@ struct ChildProcess: Sendable {
         sigemptyset(&defaults)
         for number in Self.defaults { sigaddset(&defaults, number) }
         posix_spawnattr_setsigdefault(&attributes, &defaults)
-        // The threads of our pools block some.
+        // Clear the mask, because the threads of kvctl's pools block some signals.
         var blocked = sigset_t()
         sigemptyset(&blocked)
         posix_spawnattr_setsigmask(&attributes, &blocked)
@@ -65,8 +66,8 @@ struct ChildProcess: Sendable {
         return ChildProcess(pid: pid)
     }
 
-    /// Starts a command that must not outlive us, nor its own children it: see `CGuard`. The
-    /// process is the guard, which takes the command's signals and has its exit code.
+    /// Starts a command that must not outlive kvctl, and whose children must not outlive it; see
+    /// `CGuard`. The returned process is the guard, which forwards signals and the exit code.
     static func startGuarded(
         _ command: [String], environment: [String: String?] = [:]
     ) throws(CommandFailure) -> ChildProcess {
@@ -79,12 +80,12 @@ struct ChildProcess: Sendable {
     }
 
     private static func failure(_ command: [String], _ error: Int32) -> CommandFailure {
-        CommandFailure("can't start \(command[0]): \(String(cString: strerror(error)))")
+        CommandFailure("cannot start \(command[0]): \(String(cString: strerror(error)))")
     }
 
-    /// Waits for the end.
+    /// Waits for the command to exit.
     ///
-    /// - Returns: the exit code, or 128 + signal as shells have it.
+    /// - Returns: the exit code, or 128 plus the signal number, as in a shell.
     func wait() async -> Int32 {
         await withCheckedContinuation { continuation in
             DispatchQueue.global().async {
@@ -100,12 +101,13 @@ struct ChildProcess: Sendable {
         kill(pid, number)
     }
 
-    /// Input through a file: a command that doesn't read can't block us, nor break a pipe.
+    /// Creates an unlinked temporary file. Unlike a pipe, it cannot block kvctl or raise SIGPIPE if
+    /// the command does not read it.
     static func unnamedFile(_ bytes: [UInt8]) throws(CommandFailure) -> Int32 {
         let folder = UsualSettings.environment("TMPDIR") ?? "/tmp"
         var template = "\(folder)/kvctl-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
         let descriptor = mkstemp(&template)
-        guard descriptor >= 0 else { throw FileIO.failure("can't write into", folder) }
+        guard descriptor >= 0 else { throw FileIO.failure("cannot write to", folder) }
         unlink(template)
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         do throws(CommandFailure) {
@@ -118,7 +120,7 @@ struct ChildProcess: Sendable {
         return descriptor
     }
 
-    /// Our variables, byte by byte, with the changes.
+    /// The environment with the changes applied, preserving bytes that are not UTF-8.
     private static func merged(_ changes: [String: String?]) -> [[UInt8]] {
         var variables: [String] = []
         var entry = environ
@@ -135,8 +137,8 @@ struct ChildProcess: Sendable {
     }
 }
 
-/// A null-terminated array of C strings, freed with this object: each is a copy of its own, nobody
-/// else frees it, and what starts a process takes no pointer along.
+/// A null-terminated array of C strings. It owns the strings and frees them in `deinit`, which is
+/// safe because spawning a process does not retain the pointers.
 private final class CStrings {
     let pointers: [UnsafeMutablePointer<CChar>?]
 

@@ -1,13 +1,13 @@
 import ClientCommand
 
-/// The command that runs now, for signals to reach it.
+/// Tracks the running command, so that signals can be forwarded to it.
 actor CurrentChild {
     private var child: ChildProcess?
     private var startedNanoseconds: Int64 = 0
     private(set) var endSignal: Int32?
 
-    /// Starts a command and knows it at once: a signal comes before it, and nothing is started, or
-    /// finds it. Nil when the program is about to end.
+    /// Starts and records a command atomically: a signal either prevents the start or reaches the
+    /// command. Returns nil after a termination signal.
     func start(
         _ start: @Sendable () throws(CommandFailure) -> ChildProcess
     ) throws(CommandFailure) -> ChildProcess? {
@@ -20,10 +20,10 @@ actor CurrentChild {
 
     var isRunning: Bool { child != nil }
 
-    /// To be called when the command was waited for: its process id may soon be another's.
+    /// Forgets the command after it was reaped, because its process ID can be reused.
     func ended() { child = nil }
 
-    /// Passes a signal on, unless the terminal has sent it to the command as well.
+    /// Forwards a signal, unless the terminal has already sent it to the command.
     func take(_ signal: CaughtSignals.Arrival) {
         if signal.asksForEnd { endSignal = signal.number }
         let isOlder = signal.nanoseconds < startedNanoseconds

@@ -5,22 +5,22 @@ import KVRollouts
 import Settings
 
 extension Printer {
-    /// Rollouts, and under them who runs what.
+    /// The rollouts, followed by each subscriber's status.
     func rollouts(_ state: Rollouts.State) -> [UInt8] {
         if format == .json { return jsonLine(Self.json(state)) }
         var text = TextBuilder()
         for entry in state.entries {
             let name = cell(Data(entry.rollout.prefix))
-            let values = Words.count(entry.values.count, "new value")
+            let values = Words.count(entry.values.count, "staged value")
             text.line(
                 "\(name)  \(values) for \(entry.rollout.target)"
                     + (entry.rollout.isDraft ? ", still being written" : "")
-                    + (entry.isStopped ? ", STOPPED: all have the old ones" : ""))
+                    + (entry.isStopped ? ", STOPPED: all subscribers use the stable values" : ""))
             for refusal in entry.refusals {
-                text.line("  refused by \(refusal.instance): \(cell(Data(refusal.reason.utf8)))")
+                text.line("  failed on \(refusal.instance): \(cell(Data(refusal.reason.utf8)))")
             }
         }
-        if state.entries.isEmpty { text.line("no rollout goes on") }
+        if state.entries.isEmpty { text.line("no rollout is in progress") }
         var lines = AlignedLines()
         for report in state.reports {
             let labels = report.instance.labels.sorted { $0.key < $1.key }
@@ -28,8 +28,8 @@ extension Printer {
             lines.add([
                 "  " + report.instance.name, cell(Data(report.range.utf8)),
                 report.revision == 0 ? "" : "revision \(report.revision)",
-                report.isInRollout ? "new values" : "",
-                report.refusal.isEmpty ? "" : "REFUSES: \(cell(Data(report.refusal.utf8)))",
+                report.isInRollout ? "staged values" : "",
+                report.refusal.isEmpty ? "" : "FAILED: \(cell(Data(report.refusal.utf8)))",
                 labels.joined(separator: ","),
             ])
         }

@@ -41,11 +41,15 @@ struct RolloutCommand: AsyncParsableCommand {
 
         @Option(
             help: ArgumentHelp(
-                "Target percentage or labels: 10%, or region=eu,tier=canary.", valueName: "who"))
+                "Target percentage or labels: 10%, or region=eu,tier=canary.", valueName: "target"))
         var to: String
 
         @Flag(help: "Continue if a subscriber fails to apply the values.")
-        var goOn = false
+        var continueOnFailure: Bool = false
+
+        /// The former name of `--continue-on-failure`.
+        @Flag(help: .hidden)
+        var goOn: Bool = false
 
         @OptionGroup var files: FileTreeOptions
 
@@ -64,11 +68,11 @@ struct RolloutCommand: AsyncParsableCommand {
             try await plan.compare(tree.files, with: client)
             for failure in plan.failures { Output.complain(failure) }
             guard tree.failures.isEmpty, plan.failures.isEmpty else {
-                throw CommandFailure("some files can't be read; nothing was started")
+                throw CommandFailure("some files could not be read, so the rollout was not started")
             }
             guard !plan.changes.isEmpty else {
                 throw CommandFailure(
-                    "nothing in \(from) differs from what is stored; nothing was started")
+                    "the files in \(from) match the stable values, so the rollout was not started")
             }
             ImportCommand.show(plan, globals.printer)
             if plan.unchangedCount > 0 {
@@ -77,13 +81,13 @@ struct RolloutCommand: AsyncParsableCommand {
             var rollout = Rollout(
                 prefix: prefix.bytes, target: target,
                 salt: String(UInt64.random(in: 0 ... .max), radix: 36))
-            (rollout.stopsOnRefusal, rollout.reason) = (!goOn, reason.text)
+            (rollout.stopsOnRefusal, rollout.reason) = (!(continueOnFailure || goOn), reason.text)
             try await rollouts.start(
                 rollout, plan, timeout: globals.connection.commandTimeout.duration)
             await rollouts.warnIfUnmatched(rollout)
             Output.write(
                 globals.printer.result(
-                    "\(Words.count(plan.changes.count, "new value")) for \(target)",
+                    "staged \(Words.count(plan.changes.count, "value")) for \(target)",
                     [("prefix", .base64(prefix.bytes)), ("to", .string("\(target)"))]
                         + ImportCommand.json(plan.changes)))
         }
@@ -113,7 +117,8 @@ struct RolloutCommand: AsyncParsableCommand {
         var prefix: String
 
         @Option(
-            help: ArgumentHelp("Target percentage or labels: 50%, or region=eu.", valueName: "who"))
+            help: ArgumentHelp(
+                "Target percentage or labels: 50%, or region=eu.", valueName: "target"))
         var to: String
 
         @OptionGroup var reason: ReasonOption
@@ -158,7 +163,7 @@ struct RolloutCommand: AsyncParsableCommand {
             let count = try await rollouts.promote(entry)
             Output.write(
                 globals.printer.result(
-                    "\(Words.count(count, "new value")) for all",
+                    "promoted \(Words.count(count, "value"))",
                     [
                         ("prefix", .base64(entry.rollout.prefix)),
                         ("promoted", .integer(Int64(count))),
@@ -185,7 +190,7 @@ struct RolloutCommand: AsyncParsableCommand {
             if promoted > 0 {
                 let folder = String(rawBytes: entry.rollout.prefix).shellQuoted
                 Output.note(
-                    "kvctl: a promotion had begun: \(Words.count(promoted, "new value")) stay everybody's. To go back: "
+                    "kvctl: an interrupted promotion has already made \(Words.count(promoted, "value")) stable. To revert: "
                         + "kvctl rollback \(folder) --to \(entry.revision)")
             }
             Output.write(

@@ -5,18 +5,18 @@ import KVClient
 import KVRollouts
 import Settings
 
-/// Making the new values the stable ones.
+/// Promotion, which makes the staged values the stable ones.
 extension Rollouts {
-    /// A stable value that is to become another.
+    /// One key's change from its stable value to the staged one.
     private struct Promotion {
         let key: Data
         let value: Data
-        /// What it replaces.
+        /// The current stable pair.
         let old: Etcd.KeyValue?
     }
 
-    /// Makes the new values the stable ones, and ends the rollout behind that: who has them already notices
-    /// nothing.
+    /// Writes the staged values as stable ones, and only then ends the rollout, so that targeted
+    /// subscribers see no change.
     func promote(_ entry: Entry) async throws -> Int {
         try Self.checkComplete(entry)
         try Self.checkAccepted(entry)
@@ -33,7 +33,8 @@ extension Rollouts {
         var batches = Batches.of(promotions) { $0.key.count + $0.value.count }
         if batches.isEmpty { batches = [[]] }
         if batches.count > 1 {
-            // No instance is to see a part of them: first all get the whole, whatever one of them says meanwhile.
+            // No subscriber may see a partial promotion. First target all of them, and ignore
+            // failure reports from then on.
             let conditions = Self.isUnopposed(entry)
             (entry.rollout.target, entry.rollout.stopsOnRefusal) = (.share(100), false)
             entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
@@ -47,11 +48,11 @@ extension Rollouts {
                 request.compare.append(Self.isAt(change.key, change.old?.modRevision ?? 0))
                 var put = Etcd.RequestOp()
                 (put.requestPut.key, put.requestPut.value) = (change.key, change.value)
-                // A key that comes and goes with a process goes on doing so.
+                // A key that is attached to a lease keeps it.
                 put.requestPut.ignoreLease = change.old != nil
                 request.success.append(put)
             }
-            // In the same step, where there is only one.
+            // End the rollout atomically with the last batch.
             if index == batches.count - 1 { request.success += Self.ending(entry) }
             do {
                 try await change(request)
@@ -60,35 +61,36 @@ extension Rollouts {
                 let count = batches[..<index].reduce(0) { $0 + $1.count }
                 throw CommandFailure(
                     lines: error.lines + [
-                        "  \(count) of \(promotions.count) new values or more are everybody's already. To "
-                            + "go on: kvctl rollout promote \(prefix). To go back: kvctl rollout abort \(prefix), and then "
+                        "  At least \(count) of \(promotions.count) values are already promoted. To "
+                            + "resume: kvctl rollout promote \(prefix). To revert: kvctl rollout abort \(prefix), then "
                             + "kvctl rollback \(prefix) --to \(entry.revision)"
                     ], status: error.status)
             }
         }
     }
 
-    /// How many of the new values a promotion has made stable that was cut off.
+    /// The number of values that an interrupted promotion has already made stable.
     func promotedCount(_ entry: Entry) async throws -> Int {
         let stable = try await client.state(of: .prefix(entry.rollout.prefix)).pairs
         let values = Dictionary(
             entry.values.map { (Self.stableKey($0), $0.value) }, uniquingKeysWith: { $1 })
-        // The steps begin with the rollout's last change.
+        // A promotion's batches come after the last change of the rollout's record.
         return stable.count { $0.modRevision > entry.revision && values[$0.key] == $0.value }
     }
 
-    // MARK: - What stands in the way
+    // MARK: - Preconditions
 
     private static func checkAccepted(_ entry: Entry) throws(CommandFailure) {
         guard let refusal = entry.refusals.first, entry.isStopped else { return }
         let prefix = String(rawBytes: entry.rollout.prefix).shellQuoted
         throw CommandFailure(
-            "\(refusal.instance) refused the new values (\(refusal.reason)), so they can't become everybody's; try "
-                + "them again with kvctl rollout widen \(prefix) --to \(entry.rollout.target), or end the rollout: "
+            "cannot promote: \(refusal.instance) failed to apply the staged values (\(refusal.reason)); "
+                + "retry with kvctl rollout widen \(prefix) --to \(entry.rollout.target), or end the rollout: "
                 + "kvctl rollout abort \(prefix)")
     }
 
-    /// That no instance has refused a rollout since it was read, if that stops it.
+    /// A condition that no subscriber has reported a failure since the rollout was read. Empty if
+    /// the rollout continues on failure.
     private static func isUnopposed(_ entry: Entry) -> [Etcd.Compare] {
         guard entry.rollout.stopsOnRefusal else { return [] }
         let range = KeyRange.prefix(Rollout.refusalKey(entry.rollout.prefix))
@@ -99,15 +101,15 @@ extension Rollouts {
         return [compare]
     }
 
-    /// Fails if one of the keys has a value that may still be taken back: the promoted one would go with it.
+    /// Fails if one of the keys has an unconfirmed change, whose revert would undo the promotion.
     private func checkStable(_ entry: Entry) async throws {
         let keys = Set(entry.values.map(Self.stableKey))
         for will in await WaitingChanges.all(client) {
             guard let key = will.keys.first(where: keys.contains) else { continue }
             let id = LeaseText.hex(will.lease)
             throw CommandFailure(
-                "a change of \(String(rawBytes: [UInt8](key))) waits for its confirmation, and would be taken back; first "
-                    + "kvctl confirm \(id), or kvctl confirm \(id) --take-back")
+                "cannot promote: \(String(rawBytes: [UInt8](key))) has an unconfirmed change; first run "
+                    + "kvctl confirm \(id), or kvctl confirm \(id) --revert")
         }
     }
 
@@ -115,8 +117,8 @@ extension Rollouts {
         Data(pair.key.dropFirst(Rollout.valueKey([]).count))
     }
 
-    /// The new values that aren't stable yet. Fails if somebody has changed or deleted a stable one since the new
-    /// one was written: that would be undone.
+    /// The staged values that are not stable yet. Fails if a stable value was changed or deleted
+    /// after staging, because the promotion would undo that.
     private func missing(_ entry: Entry) async throws -> [Promotion] {
         let stable = Dictionary(
             try await client.state(of: .prefix(entry.rollout.prefix)).pairs.map { ($0.key, $0) },
@@ -143,17 +145,18 @@ extension Rollouts {
                 .map { String(rawBytes: [UInt8]($0)) }
             throw CommandFailure(
                 "\(names.joined(separator: ", ")) changed since the rollout began, and promoting it would "
-                    + "undo that. Take the change over into the new values, end this rollout (kvctl rollout abort "
+                    + "undo that. Merge the change into your files, abort this rollout (kvctl rollout abort "
                     + "\(prefix)), and start it again")
         }
         return promotions.filter { promotion in
             guard let old = promotion.old, old.value == promotion.value else { return true }
-            // Put by somebody else meanwhile, it may be one that is taken back.
+            // Write an equal value again if it was set after staging, because that change may still
+            // be reverted.
             return old.modRevision > since
         }
     }
 
-    /// The keys that were there at a revision, as far as that is known.
+    /// The keys that existed at a revision, as far as the history shows.
     private func formerKeys(below prefix: [UInt8], at revision: Int64) async throws -> Set<Data> {
         var reader = try await PastReader(client, Subtree(text: String(rawBytes: prefix)))
         return Set((try? await reader.state(at: .revision(revision)))?.pairs.keys.map { $0 } ?? [])

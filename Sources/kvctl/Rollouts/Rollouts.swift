@@ -5,14 +5,14 @@ import KVClient
 import KVRollouts
 import Settings
 
-/// Rollouts as an operator changes them.
+/// The operator's side of rollouts: reading, starting, widening and ending them.
 struct Rollouts {
-    /// A rollout as it stands in the store.
+    /// A stored rollout, with its staged values and failure reports.
     struct Entry {
         var rollout: Rollout
         var revision: Int64
         var values: [Etcd.KeyValue] = []
-        /// Who refuses it as it is now, and why.
+        /// The failure reports for the rollout's current version.
         var refusals: [(instance: String, reason: String)] = []
         /// The store's revision when this was read.
         var readAt: Int64 = 0
@@ -20,12 +20,12 @@ struct Rollouts {
         var isStopped: Bool { rollout.stopsOnRefusal && !refusals.isEmpty }
     }
 
-    /// All rollouts, and what instances run.
+    /// All rollouts and subscriber statuses.
     struct State {
         var entries: [Entry] = []
         var reports: [InstanceReport] = []
 
-        /// What has to do with keys that begin like this.
+        /// The rollouts and statuses that overlap a prefix.
         func about(_ prefix: [UInt8]) -> State {
             func meets(_ other: [UInt8]) -> Bool {
                 other.starts(with: prefix) || prefix.starts(with: other)
@@ -48,14 +48,15 @@ struct Rollouts {
         }
     }
 
-    // MARK: - What there is
+    // MARK: - Reads
 
     func state() async throws -> State {
         var state = State()
         let (pairs, revision) = try await client.state(of: .prefix(ReservedKeys.rollouts))
         for pair in pairs {
             guard case .record(let prefix)? = Rollout.Place(pair.key) else { continue }
-            // Nobody gets the values of one that can't be read, and it has to be ended like a draft.
+            // Treat an unreadable record as a draft: no subscriber gets its values, and it must be
+            // aborted.
             let rollout =
                 Rollout(prefix: prefix, stored: [UInt8](pair.value)) ?? .unreadable(prefix)
             state.entries.append(
@@ -82,7 +83,7 @@ struct Rollouts {
         return state
     }
 
-    /// The rollout that somebody means.
+    /// Finds the rollout for a prefix argument.
     func find(_ text: String) async throws -> Entry {
         let prefix = FolderPrefix(text.rawBytes).bytes
         let entries = try await state().entries
@@ -91,19 +92,20 @@ struct Rollouts {
             throw CommandFailure(
                 "\(String(rawBytes: prefix)) has no rollout; "
                     + (others.isEmpty
-                        ? "there is none" : "there are some for \(others.joined(separator: ", "))"))
+                        ? "none is in progress"
+                        : "rollouts are in progress for \(others.joined(separator: ", "))"))
         }
         return entry
     }
 
-    /// Fails if a rollout goes on already for some of these keys.
+    /// Fails if another rollout overlaps the prefix.
     ///
-    /// - Parameter revision: that of one's own, which is none in the way.
+    /// - Parameter revision: identifies the caller's own rollout, which is ignored.
     func checkFree(_ prefix: [UInt8], for revision: Int64 = 0) async throws {
         for entry in try await state().about(prefix).entries where entry.revision != revision {
             let other = String(rawBytes: entry.rollout.prefix)
             throw CommandFailure(
-                "a rollout for \(other) goes on already; first end it: "
+                "a rollout for \(other) is already in progress; end it first: "
                     + (entry.rollout.isDraft
                         ? "" : "kvctl rollout promote \(other.shellQuoted), or ")
                     + "kvctl rollout abort \(other.shellQuoted)")
@@ -119,31 +121,32 @@ struct Rollouts {
         let count = Set(reports.map(\.instance.name)).count
         let prefix = String(rawBytes: rollout.prefix).shellQuoted
         Output.note(
-            "kvctl: warning: \(rollout.target) matches no instance; "
+            "kvctl: warning: \(rollout.target) matches no subscriber; "
                 + (count == 0
-                    ? "none subscribes to \(prefix). Start one with kvctl watch --as NAME"
+                    ? "none is running for \(prefix). Start one with kvctl watch --as NAME"
                     : "kvctl rollout status \(prefix) lists the \(count) running, and kvctl rollout "
                         + "widen selects more"))
     }
 
     // MARK: - Changes
 
-    /// Takes the prefix, stores the new values while nobody gets them, and then says who does.
+    /// Claims the prefix with a draft, stages the values, and then publishes the target.
     func start(_ rollout: Rollout, _ plan: ImportPlan, timeout: Duration) async throws {
         if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }) {
             let key = String(rawBytes: other.key)
             throw CommandFailure(
-                "\(key) is the folder's own value, and a rollout has the keys below \(key)/; leave the file "
-                    + "\(String(rawBytes: other.file)) out, and change that key with kvctl put")
+                "a rollout covers only the keys under \(key)/, not \(key) itself; remove the file "
+                    + "\(String(rawBytes: other.file)), and change that key with kvctl put")
         }
         var draft = Entry(rollout: rollout, revision: 0)
         draft.rollout.isDraft = true
         draft.revision = try await put(draft.rollout, over: 0)
         do {
-            // Somebody may have begun beside it, with a longer prefix or a shorter one.
+            // Check again, because a rollout for an overlapping prefix may have started
+            // concurrently.
             try await checkFree(rollout.prefix, for: draft.revision)
         } catch {
-            // Any values there are the other's.
+            // Delete only the record. Any staged values belong to the other rollout.
             try? await end(draft, with: [Self.deletion(.key(Rollout.recordKey(rollout.prefix)))])
             throw error
         }
@@ -153,17 +156,18 @@ struct Rollouts {
                 place: Rollout.valueKey,
                 condition: (
                     Self.isAt(Data(Rollout.recordKey(rollout.prefix)), draft.revision),
-                    "somebody has ended this rollout"
+                    "another client has aborted this rollout"
                 ))
             let writer = ImportWriter(ChangeWriter(client), timeout: timeout, to: destination)
             try await writer.write(plan) { _, failure in
                 if let failure { failures.append(failure) }
             }
-            // Many may fail for the same reason.
+            // Print each distinct error once.
             for failure in Set(failures).sorted() { Output.complain(failure) }
             guard failures.isEmpty else {
                 throw CommandFailure(
-                    "\(Words.count(failures.count, "value")) can't be stored; nothing was started")
+                    "could not stage \(Words.count(failures.count, "value")), so the rollout was not started"
+                )
             }
         } catch {
             try? await end(draft)
@@ -172,14 +176,15 @@ struct Rollouts {
         _ = try await put(rollout, over: draft.revision)
     }
 
-    /// Changes who gets the values. It becomes another one to those who refused it.
+    /// Changes the target. The record gets a new revision, which supersedes earlier failure
+    /// reports.
     func widen(_ entry: Entry, to target: RolloutTarget) async throws {
         try Self.checkComplete(entry)
-        // Nobody has them while it is stopped.
+        // A stopped rollout reaches no subscriber, so any target is allowed.
         guard target.covers(entry.rollout.target) || entry.isStopped else {
             throw CommandFailure(
-                "\(entry.rollout.target) of the instances have the new values already, and some would lose them: say a "
-                    + "larger share, or fewer labels. To take them from all: kvctl rollout abort "
+                "the new target must include the current one, \(entry.rollout.target); choose a larger "
+                    + "percentage or fewer labels. To revert all subscribers: kvctl rollout abort "
                     + String(rawBytes: entry.rollout.prefix).shellQuoted)
         }
         var rollout = entry.rollout
@@ -191,11 +196,11 @@ struct Rollouts {
         guard entry.rollout.isDraft else { return }
         let name = String(rawBytes: entry.rollout.prefix).shellQuoted
         throw CommandFailure(
-            "its new values are still being written; if whoever did that has given up: kvctl rollout abort \(name)"
+            "the rollout's values are still being staged; if that command was interrupted, run: kvctl rollout abort \(name)"
         )
     }
 
-    /// Returns the revision of what was written.
+    /// Writes the record if it is still at `revision`, and returns its new revision.
     func put(
         _ rollout: Rollout, over revision: Int64, if conditions: [Etcd.Compare] = []
     ) async throws -> Int64 {
@@ -222,7 +227,7 @@ struct Rollouts {
         }
         guard answer.succeeded else {
             throw CommandFailure(
-                "somebody else changed this meanwhile; kvctl rollout status shows how it stands")
+                "another client changed the rollout concurrently; check kvctl rollout status")
         }
         return answer.header.revision
     }
@@ -234,12 +239,12 @@ struct Rollouts {
         return operation
     }
 
-    /// Of the new values.
+    /// Deletes the staged values.
     private static func deletion(of rollout: Rollout) -> Etcd.RequestOp {
         deletion(.prefix(Rollout.valueKey(rollout.prefix)))
     }
 
-    /// Ends the rollout: all see the stable values.
+    /// Deletes the rollout, so that all subscribers see the stable values.
     func end(_ entry: Entry, with operations: [Etcd.RequestOp]? = nil) async throws {
         var request = Etcd.TxnRequest()
         request.compare = [

@@ -24,7 +24,7 @@ struct SubscriberOption: ParsableArguments {
     }
 
     static func warnOfStableValues(_ error: KVClientError) {
-        Output.complain("rollouts can't be read, so these are the stable values: \(error)")
+        Output.complain("cannot read rollouts, so these are the stable values: \(error)")
     }
 
     /// Runs a request that reads `keys` in key order, as the subscriber if there is one.

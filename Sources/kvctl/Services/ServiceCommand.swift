@@ -157,7 +157,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
         func validate() throws {
             guard (weight == nil) == reset else {
-                throw ValidationError("give either a weight or --reset")
+                throw ValidationError("pass either a weight or --reset")
             }
             guard (0...InstanceOverride.maxWeight).contains(weight ?? 0) else {
                 throw ValidationError("the weight must be from 0 to \(InstanceOverride.maxWeight)")

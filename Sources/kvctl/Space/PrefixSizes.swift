@@ -1,9 +1,9 @@
-/// Adds up what prefixes hold, from sorted keys and in bounded memory.
+/// Sums the sizes of prefixes from sorted keys, in bounded memory.
 ///
-/// Since keys come in order, a folder's sum is final as soon as a key behind it comes. It is remembered only
-/// if it is a hundredth of all that was seen by then: what is less will never be more of the whole.
+/// Keys arrive in order, so a directory's sum is final once a later key arrives. It is retained
+/// only if it is at least 1 % of the total so far, because its share can only shrink.
 struct PrefixSizes {
-    /// Keys that begin alike, or one large key.
+    /// A directory, or one large key.
     struct Entry: Equatable {
         var name: [UInt8]
         var isFolder: Bool
@@ -11,31 +11,32 @@ struct PrefixSizes {
         var byteCount: Int64 = 0
     }
 
-    /// Of all bytes, the hundredth is remembered and the twentieth shown; of a single key the fourth part,
-    /// for a folder of large keys says more than each of them.
+    /// Divisors of the total size. An entry is retained from 1/100 and shown from 1/20. A single
+    /// key is shown only from 1/4, because the directory of many large keys is more informative.
     private static let rememberedPart: Int64 = 100
     private static let shownPart: Int64 = 20
     private static let shownKeyPart: Int64 = 4
-    /// Folders within folders that are told apart.
+    /// Deeper directories are counted in their ancestor.
     private static let maxDepth = 32
-    /// Entries that are remembered before the smallest go; no more than a hundred in each depth stay.
+    /// The number of retained entries that triggers pruning. At most a hundred per depth survive
+    /// it.
     private static let maxEntries = 8_192
     private static let slash = UInt8(ascii: "/")
 
-    /// The folders that the last key is in, from the outermost; the first holds everything.
+    /// The directories that contain the last key, outermost first. The first one is the root.
     private var open: [Entry]
     private var finished: [Entry] = []
     private(set) var total: Entry
-    /// Sums that are held.
+    /// The number of entries in memory.
     var rememberedCount: Int { finished.count + open.count }
 
-    /// - Parameter prefix: what all keys begin with.
+    /// - Parameter prefix: the common prefix of all keys.
     init(prefix: [UInt8]) {
         total = Entry(name: prefix, isFolder: true)
         open = [total]
     }
 
-    /// Takes the next key and what it counts.
+    /// Adds the next key with its size.
     mutating func add(_ key: [UInt8], byteCount: Int64) {
         while let last = open.last, open.count > 1, !key.starts(with: last.name) { close() }
         var start = open[open.count - 1].name.count
@@ -47,7 +48,7 @@ struct PrefixSizes {
         open[open.count - 1].byteCount += byteCount
         total.keyCount += 1
         total.byteCount += byteCount
-        // One named like a folder is counted there.
+        // A key that ends in a slash is represented by its directory.
         if key.last != Self.slash {
             remember(Entry(name: key, isFolder: false, keyCount: 1, byteCount: byteCount))
         }
@@ -70,13 +71,14 @@ struct PrefixSizes {
         entry.byteCount * Self.rememberedPart >= total.byteCount
     }
 
-    /// The deepest prefixes that say where the bytes are, largest first: one that is named holds a twentieth
-    /// of all beside what is named below it. With them comes what none of them holds.
+    /// The deepest prefixes that account for the data, largest first, and the remainder. A prefix
+    /// is listed if it holds 1/20 of the total in addition to its listed descendants.
     func largest(_ count: Int) -> (entries: [Entry], rest: Entry) {
         var sizes = self
         while sizes.open.count > 1 { sizes.close() }
         var shown: [Entry] = []
-        // What is shown and in no other that is shown. What is below a folder comes right before it.
+        // The listed entries without a listed ancestor. A directory directly follows its
+        // descendants in `finished`.
         var outermost: [Entry] = []
         for entry in sizes.finished {
             var inner = outermost.endIndex

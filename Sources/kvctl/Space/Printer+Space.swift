@@ -3,23 +3,23 @@ import FoundationEssentials
 import JSONCoding
 import Settings
 
-/// Which prefixes take most.
+/// The largest prefixes.
 struct PrefixReport {
     let total: PrefixSizes.Entry
     let entries: [PrefixSizes.Entry]
-    /// What none of them holds.
+    /// The keys outside all listed prefixes.
     let rest: PrefixSizes.Entry
     let revision: Int64
 }
 
-/// A command that frees space, and how much.
+/// A command that frees space, and the number of bytes that it frees.
 struct SpaceRemedy {
     let command: String
     let byteCount: Int64
 
-    /// The largest first, history before anything that is still wanted.
+    /// Lists a compaction first, because it deletes no live data, and then deletions by size.
     ///
-    /// - Parameter complete: makes a command what it is to be here, see `GlobalOptions.suggestion`.
+    /// - Parameter complete: adds the connection flags; see `ConnectionOptions.suggestion`.
     static func all(
         _ report: SpaceReport, _ prefixes: PrefixReport?, _ complete: (String) -> String
     ) -> [SpaceRemedy] {
@@ -31,7 +31,7 @@ struct SpaceRemedy {
         }
         let entries = prefixes?.entries ?? []
         for entry in entries {
-            // Where something in a folder is named, nobody is led to delete the whole of it.
+            // Do not suggest deleting a whole directory if a part of it is listed.
             let isOuter = entries.contains { $0 != entry && $0.name.starts(with: entry.name) }
             if isOuter, entry.isFolder { continue }
             let name = String(rawBytes: entry.name).shellQuoted
@@ -51,7 +51,7 @@ extension Printer {
         switch format {
         case .json: return jsonLine(json(report, prefixes, remedies))
         case .table:
-            var table = Table(["WHAT", "SIZE", "OF QUOTA", "KEYS"])
+            var table = Table(["ITEM", "SIZE", "OF QUOTA", "KEYS"])
             for row in rows(report) + rows(prefixes, of: report) { table.add(row) }
             return Array((table.text + advice(report, remedies)).utf8)
         case .simple:
@@ -77,7 +77,7 @@ extension Printer {
             ],
             row("in use", report.usedBytes), row("  keys", report.keyBytes),
             row("  history", report.historyBytes), row("  leases", report.leaseBytes),
-        ] + (report.keptBytes.map { [row("beside it, kept changes", $0)] } ?? [])
+        ] + (report.keptBytes.map { [row("change history (outside the quota)", $0)] } ?? [])
     }
 
     private func rows(_ prefixes: PrefixReport?, of report: SpaceReport) -> [[String]] {
@@ -93,7 +93,7 @@ extension Printer {
         return rows
     }
 
-    /// Names to the left, numbers to the right.
+    /// Left-aligns the first column, and right-aligns the numbers.
     private static func columns(_ rows: [[String]]) -> String {
         let widths = (rows.first ?? []).indices.map { column in
             rows.map { $0[column].count }.max() ?? 0
@@ -109,21 +109,22 @@ extension Printer {
         }.joined()
     }
 
-    /// What to do when there is little space left; empty while there is enough.
+    /// The remedies if the quota is nearly full; otherwise empty.
     private func advice(_ report: SpaceReport, _ remedies: [SpaceRemedy]) -> String {
         guard report.isNearlyFull else { return "" }
-        var text = "\nThe quota is nearly reached. What frees space, if nobody needs it:\n"
+        var text =
+            "\nThe quota is nearly full. These commands free space, if the data is no longer needed:\n"
         text += Self.columns(remedies.map { ["  " + $0.command, Self.size($0.byteCount)] })
         text +=
             report.isMartlet
             ? """
-            With --dry-run `kvctl del` only says how many keys there are. What is deleted counts as
-            history until that is compacted, which happens by itself when space is short. To have
-            more, start all members with a larger --quota-backend-bytes.
+            `kvctl del --dry-run` counts the keys without deleting them. Deleted values stay in the
+            revision history, which is compacted automatically when space is short. To raise the
+            quota, restart all members with a larger --quota-backend-bytes.
 
             """
             : """
-            etcd frees what is deleted only after `kvctl compaction REVISION` and then
+            etcd frees the space of deleted keys only after `kvctl compaction REVISION` and then
             `etcdctl defrag --cluster`.
 
             """

@@ -22,7 +22,7 @@ struct SpaceCommand: AsyncParsableCommand {
 
     @OptionGroup var globals: GlobalOptions
 
-    /// Prefixes that are shown.
+    /// The maximum number of prefixes to list.
     private static let prefixCount = 10
 
     func run() async throws {
@@ -49,7 +49,7 @@ struct SpaceCommand: AsyncParsableCommand {
         Output.write(globals.printer.space(report, prefixes, remedies))
     }
 
-    /// Of what the servers say the newest: one that lags knows less.
+    /// The status of the most up-to-date member.
     private func newestStatus(_ client: KVClient) async throws -> Etcd.StatusResponse {
         let answers = await withTaskGroup(of: Result<Etcd.StatusResponse, KVClientError>.self) {
             group in

@@ -3,23 +3,25 @@ import FoundationEssentials
 import KVClient
 import KVCore
 
-/// What takes how much of the quota.
+/// The quota, and how it is used.
 struct SpaceReport {
-    /// From when on something should be done, in percent of the quota. Then history begins to yield.
+    /// The percentage of the quota at which to warn. Automatic compaction for space starts here
+    /// too.
     static let fullPercent: Int64 = 80
 
-    /// Logical bytes at which writes are refused; nil if there is no such limit, or the server doesn't say.
+    /// The logical size at which writes are rejected; nil if there is no quota or it is not
+    /// reported.
     var quotaBytes: Int64?
-    /// Whether the server says if there is one; etcd does since 3.6.
+    /// Whether the server reports its quota. etcd does since 3.6.
     var isQuotaKnown: Bool
     var usedBytes: Int64
-    /// Nil if the server doesn't tell them apart.
+    /// Nil if the server does not report the revision history separately.
     var historyBytes: Int64?
     var leaseBytes: Int64?
-    /// What people's changes take beside the quota.
+    /// The size of the change history, which is outside the quota.
     var keptBytes: Int64?
     var revision: Int64
-    /// Whether it is a Martlet, where history yields by itself and nothing is defragmented.
+    /// Whether the server is Martlet, which compacts automatically and needs no defragmentation.
     var isMartlet: Bool
 
     init(_ status: Etcd.StatusResponse) {
@@ -35,13 +37,13 @@ struct SpaceReport {
         isMartlet = report.version != nil
     }
 
-    /// What the keys take as they are; nil if that isn't known.
+    /// The size of the live keys; nil if it is unknown.
     var keyBytes: Int64? {
         guard let historyBytes, let leaseBytes else { return nil }
         return max(usedBytes - historyBytes - leaseBytes, 0)
     }
 
-    /// How much of the quota that is, in percent.
+    /// A size as a percentage of the quota.
     func percent(_ bytes: Int64) -> Int64? {
         quotaBytes.map { Int64((Double(bytes) / Double($0) * 100).rounded()) }
     }
@@ -49,12 +51,11 @@ struct SpaceReport {
     var isNearlyFull: Bool { percent(usedBytes).map { $0 >= Self.fullPercent } ?? false }
 }
 
-/// Reads every key below a prefix once, page by page at one revision, and adds up what they take.
+/// Scans the keys under a prefix in pages at one revision, and sums their sizes.
 ///
-/// It leaves the server at least as much time as it takes: between two pages it rests as long as the last
-/// one took.
+/// To limit the load on the server, it sleeps after each page for as long as the page took.
 struct SpaceSurvey {
-    /// A page's size is aimed at, not kept: how large the next values are nobody knows before.
+    /// The target size of a page. It is only an estimate, based on the previous page's values.
     private static let pageBytes: Int64 = 1 << 20
     private static let firstPageKeys: Int64 = 32
     private static let mostPageKeys: Int64 = 512
@@ -63,8 +64,8 @@ struct SpaceSurvey {
     let client: KVClient
     let prefix: [UInt8]
 
-    /// - Returns: the sizes, and the revision they are of. If that was compacted on the way, it is the one
-    ///   at which reading went on.
+    /// - Returns: the sizes and their revision. If that revision was compacted during the scan, the
+    ///   one at which the scan continued.
     func run(
         _ progress: (PrefixSizes.Entry) -> Void
     ) async throws -> (sizes: PrefixSizes, revision: Int64) {
@@ -95,7 +96,7 @@ struct SpaceSurvey {
         }
     }
 
-    /// What a key counts towards Martlet's quota; etcd's pages take about as much.
+    /// A key's contribution to Martlet's quota. It needs about as much in etcd's pages.
     private static func byteCount(_ pair: Etcd.KeyValue) -> Int64 {
         Int64(pair.key.count + pair.value.count) + Int64(StoreLimits.versionOverheadBytes)
     }

@@ -26,12 +26,12 @@ struct ClusterLoad {
         var name: String
         var budget: (usedBytes: UInt64, limitBytes: UInt64)?
         var isDiskStalled: Bool = false
-        /// Why its rows or their rates are missing.
+        /// Why the member's rows or rates are missing.
         var problem: String?
     }
 
     private(set) var members: [Member] = []
-    /// The heaviest first.
+    /// Sorted by load, highest first.
     private(set) var rows: [Row] = []
     private(set) var omittedCount: Int = 0
 
@@ -90,7 +90,7 @@ struct ClusterLoad {
     private static func rates(
         _ old: MemberDetails.ClientUsage?, _ new: MemberDetails.ClientUsage, _ seconds: Double
     ) -> Rates {
-        // A row that is new, or whose counters have restarted, has counted from zero.
+        // A new row, or one whose counters were reset, starts from zero.
         var base: MemberDetails.ClientUsage = MemberDetails.ClientUsage(address: "", user: "")
         if let old, old.requests <= new.requests, old.receivedBytes <= new.receivedBytes,
             old.sentBytes <= new.sentBytes

@@ -2,7 +2,7 @@ import EtcdMessages
 import EtcdWire
 import KVClient
 
-/// What one member reported at one moment, or why it did not.
+/// One member's load report, or the reason that it is missing.
 struct LoadSample: Sendable {
     enum Outcome: Sendable {
         case reported(MemberDetails, at: ContinuousClock.Instant)
@@ -16,7 +16,7 @@ struct LoadSample: Sendable {
     var outcome: Outcome
 }
 
-/// Asks all members for their load. It keeps its connections, so that it logs in only once.
+/// Samples the load of all members. It keeps its connections, so that it logs in only once.
 actor LoadSampler {
     private struct Answer: Sendable {
         var status: Etcd.StatusResponse

@@ -26,7 +26,7 @@ struct NeighborKeys {
         }
     }
 
-    /// Nil if there are none.
+    /// A warning that lists examples; nil if there are no such keys.
     var warning: String? {
         guard !examples.isEmpty else { return nil }
         return "the prefix \(String(rawBytes: prefix).shellQuoted) also matches "

@@ -26,7 +26,7 @@ struct RulesCommand: AsyncParsableCommand {
             """,
         subcommands: [Set.self, List.self, Test.self, Delete.self])
 
-    /// A prefix as it is listed, and can be typed.
+    /// A prefix as `rules list` prints it and `rules del` accepts it.
     private static func shown(_ prefix: [UInt8], _ printer: Printer) -> String {
         prefix.isEmpty ? "all keys" : printer.cell(Data(prefix))
     }
@@ -40,7 +40,7 @@ struct RulesCommand: AsyncParsableCommand {
         @Argument(help: "The key prefix; \"\" for all keys.")
         var prefix: String
 
-        // Bounds may begin with a minus.
+        // Parsed this way because a bound can start with a minus sign.
         @Argument(parsing: .allUnrecognized, help: "The rule, such as json or integer 1..10.")
         var rule: [String]
 
@@ -63,11 +63,12 @@ struct RulesCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            // All that isn't known goes into the rule, for bounds may begin with a minus.
+            // The rule collects all unrecognized arguments, so mistyped flags must be rejected
+            // here.
             if let unknown = rule.first(where: { $0.hasPrefix("--") }) {
                 throw CommandFailure.usage(
-                    "\(unknown) is no option of this command; if it belongs to the rule, write the whole rule between "
-                        + "quotation marks")
+                    "unknown flag \(unknown); if it is part of the rule, put the whole rule in "
+                        + "quotes")
             }
             var text = rule.joined(separator: " ")
             if let file {
@@ -86,7 +87,7 @@ struct RulesCommand: AsyncParsableCommand {
                 (try? ValueRule([UInt8](old.value)))?.isExact == false
             {
                 Output.note(
-                    "kvctl: this replaces the rule for all keys that begin with "
+                    "kvctl: this replaces the rule for all keys with the prefix "
                         + String(rawBytes: prefix).shellQuoted)
             }
             if !dryRun {
@@ -96,7 +97,7 @@ struct RulesCommand: AsyncParsableCommand {
                         ReservedKeys.rules + prefix, Array(rule.text.utf8))
                 }
             }
-            // Behind the put: what is written from then on is checked.
+            // Scan after the put, because the server validates all later writes.
             var rules = try await StoredRules.read(client)
             rules.set(rule, for: prefix)
             var neighbors = NeighborKeys(of: prefix)
@@ -113,9 +114,9 @@ struct RulesCommand: AsyncParsableCommand {
             }
             if globals.writeOut == .simple, !dryRun { Output.write("OK\n") }
             if count > 0 {
-                let verb = count == 1 ? "breaks" : "break"
+                let verb = count == 1 ? "violates" : "violate"
                 Output.note(
-                    "kvctl: \(Words.count(count, "key")) \(verb) the rule\(dryRun ? "" : " already")"
+                    "kvctl: \(Words.count(count, "existing key")) \(verb) the rule"
                 )
             }
         }
@@ -127,9 +128,10 @@ struct RulesCommand: AsyncParsableCommand {
         }
 
         private func storedPrefix(of rule: ValueRule) throws(CommandFailure) -> [UInt8] {
-            if rule.isExact, dir { throw .usage("--exact and --dir exclude each other") }
+            if rule.isExact, dir { throw .usage("--exact and --dir are mutually exclusive") }
             if prefix.isEmpty, rule.isExact || dir {
-                throw .usage("--exact and --dir need a name; for all keys, leave them out")
+                throw .usage(
+                    "--exact and --dir require a non-empty prefix; omit them to cover all keys")
             }
             let bytes = prefix.rawBytes
             return dir && bytes.last != UInt8(ascii: "/") ? bytes + [UInt8(ascii: "/")] : bytes
@@ -139,7 +141,7 @@ struct RulesCommand: AsyncParsableCommand {
             do throws(RuleFault) {
                 return try ValueRule(text)
             } catch {
-                throw CommandFailure.usage("that is no rule: \(error)")
+                throw CommandFailure.usage("invalid rule: \(error)")
             }
         }
     }
@@ -202,7 +204,8 @@ struct RulesCommand: AsyncParsableCommand {
                     in: .prefix(key.rawBytes), rules, client, globals.printer)
                 if count > 0 {
                     throw CommandFailure(
-                        count == 1 ? "1 key breaks its rule" : "\(count) keys break their rule")
+                        count == 1 ? "1 key violates its rule" : "\(count) keys violate their rules"
+                    )
                 }
                 if globals.writeOut != .json { Output.write("OK\n") }
                 return
@@ -236,7 +239,7 @@ struct RulesCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try globals.makeClient(reason: reason)
-            // What can't be typed is listed as it can be.
+            // Accept the escaped form that `rules list` prints for a prefix that cannot be typed.
             let listed = try? await StoredRules.read(client).entries.first {
                 RulesCommand.shown($0.prefix, globals.printer) == prefix
             }
@@ -246,7 +249,8 @@ struct RulesCommand: AsyncParsableCommand {
                 try await client.delete(request)
             }
             guard answer.deleted > 0 else {
-                throw CommandFailure("\"\(prefix)\" has no rule; kvctl rules list shows which have")
+                throw CommandFailure(
+                    "\"\(prefix)\" has no rule; kvctl rules list shows the prefixes that have one")
             }
             Output.write(globals.printer.done("OK", answer.header))
         }

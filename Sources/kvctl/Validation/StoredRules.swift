@@ -5,9 +5,9 @@ import JSONCoding
 import KVClient
 import ValueRules
 
-/// The cluster's rules for values.
+/// The cluster's validation rules.
 enum StoredRules {
-    /// Fails before anything is written if the cluster would refuse some values; names them.
+    /// Validates values before anything is written. Prints each failure and then throws.
     static func check(
         _ values: some Sequence<(key: [UInt8], value: [UInt8])>, _ client: KVClient
     ) async throws {
@@ -27,7 +27,7 @@ enum StoredRules {
         if count > 0 { throw failure(count) }
     }
 
-    /// For who may write values, but not read the rules.
+    /// Validates on the server, for a client that may write the values but not read the rules.
     private static func checkByServer(
         _ values: some Sequence<(key: [UInt8], value: [UInt8])>, _ client: KVClient
     ) async throws {
@@ -35,7 +35,7 @@ enum StoredRules {
         do throws(KVClientError) {
             faults = try await client.refusals(of: Array(values))
         } catch {
-            // Another server has no rules, or an older one checks when it is written.
+            // etcd has no validation rules, and an older Martlet validates only on write.
             guard error.kind == .refused(.unimplemented) else { throw error }
             return
         }
@@ -47,8 +47,8 @@ enum StoredRules {
 
     private static func failure(_ count: Int) -> CommandFailure {
         CommandFailure(
-            "\(Words.count(count, "value")) would break a rule, and nothing was written; kvctl rules list shows "
-                + "the rules")
+            "\(Words.count(count, "value")) failed validation, so nothing was written; kvctl rules list "
+                + "shows the rules")
     }
 
     static func read(_ client: KVClient) async throws -> RuleSet {
@@ -60,18 +60,19 @@ enum StoredRules {
                     return (prefix, try ValueRule([UInt8](pair.value)))
                 } catch {
                     throw CommandFailure(
-                        "the rule for \(String(decoding: prefix, as: UTF8.self)) can't be read: \(error)"
+                        "the rule for \(String(decoding: prefix, as: UTF8.self)) is invalid: \(error)"
                     )
                 }
             })
     }
 }
 
-/// Finds keys whose value their rule wouldn't let in.
+/// Finds stored values that violate their validation rule.
 enum RuleBreakers {
     private static let pageKeys: Int64 = 1_000
 
-    /// Lists them, and says how many there are. JSON output is one object, which starts with `members`.
+    /// Prints the violations and returns their number. JSON output is one object, which starts with
+    /// `members`.
     static func list(
         in range: KeyRange, _ rules: RuleSet, _ client: KVClient, _ printer: Printer,
         after members: [(String, JSON)] = [], visit: (_ key: Data) -> Void = { _ in }

@@ -7,7 +7,7 @@ import Settings
 struct ExpandedSettings {
     /// A plain key, or a setting of a document.
     private struct Entry {
-        /// In the file.
+        /// The name in the output file.
         var name: [UInt8]
         var value: [UInt8]
         /// The components of the name before it became a variable.
@@ -25,7 +25,7 @@ struct ExpandedSettings {
 
     private let format: KeptFile.Format
     private var entries: [Entry] = []
-    /// By variable, or for JSON by path.
+    /// Indexes into `entries`, by variable name or, for JSON, by path.
     private var positions: [[UInt8]: Int] = [:]
 
     init(_ format: KeptFile.Format) { self.format = format }

@@ -5,24 +5,24 @@ import JSONCoding
 import KVClient
 import Settings
 
-/// A file that says what the keys of a range hold, for programs that read nothing else.
+/// A file that mirrors a key range, for programs that read their configuration from a file.
 struct KeptFile {
     enum Format: Sendable {
-        /// Lines that shells, systemd and Docker read.
+        /// `NAME=VALUE` lines, which shells, systemd and Docker read.
         case variables
-        /// One object: a text for each key.
+        /// One object with a string for each key.
         case json
     }
 
-    /// `--expand`.
+    /// The settings of `--expand`.
     struct Expansion: Sendable {
-        /// Its settings are at the top level, whatever its name.
+        /// The watched key itself. Its settings go to the top level, whatever its name.
         let watchedKey: [UInt8]
-        /// For keys without a known file extension.
+        /// The format of keys without a known file extension.
         let defaultFormat: DocumentFormat?
     }
 
-    /// The file, and what is wrong with keys that aren't in it.
+    /// The file's bytes, and warnings about omitted keys.
     typealias Content = (bytes: [UInt8], complaints: Set<String>)
 
     private typealias Pair = (name: [UInt8], value: [UInt8])
@@ -30,11 +30,11 @@ struct KeptFile {
     let path: String
     private let expansion: Expansion?
     private let format: Format
-    /// What all keys begin with; their names in the file are what follows.
+    /// The common prefix of the keys, which their names in the file omit.
     private let prefix: [UInt8]
     private var values: [[UInt8]: [UInt8]] = [:]
     private var written: [UInt8]?
-    /// What was said of keys that can't be in the file, so that it is said once.
+    /// The warnings of the last write, so that each is printed only once.
     private var complaints: Set<String> = []
 
     init(_ path: String, _ format: Format, prefix: [UInt8], expansion: Expansion? = nil) {
@@ -46,14 +46,14 @@ struct KeptFile {
 
     var isWritten: Bool { written != nil }
 
-    /// Takes changes over.
+    /// Applies watch events.
     mutating func take(_ events: [Etcd.Event]) {
         for event in events {
             values[[UInt8](event.kv.key)] = event.type == .put ? [UInt8](event.kv.value) : nil
         }
     }
 
-    /// Replaces the file as a whole, unless it has this content already.
+    /// Replaces the file atomically, unless its content is unchanged.
     mutating func write(_ content: Content) throws(CommandFailure) {
         for complaint in content.complaints.subtracting(complaints).sorted() {
             Output.complain("\(path): \(complaint)")
@@ -64,7 +64,8 @@ struct KeptFile {
         written = content.bytes
     }
 
-    /// Fails only with an expansion: for an invalid document, or for names that collide.
+    /// Renders the file. This fails only with `--expand`, for an invalid document or colliding
+    /// names.
     func content() throws(CommandFailure) -> Content {
         var complaints: Set<String> = []
         var neighbors = NeighborKeys(of: prefix)
@@ -72,7 +73,7 @@ struct KeptFile {
         for key in values.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             neighbors.consider(key)
             if documentFormat(of: key) == nil, let reason = obstacle(for: key) {
-                complaints.insert("\(String(rawBytes: key)) is left out, because \(reason)")
+                complaints.insert("\(String(rawBytes: key)) is omitted, because \(reason)")
             } else {
                 keys.append(key)
             }
@@ -88,12 +89,12 @@ struct KeptFile {
     private func obstacle(for key: [UInt8]) -> String? {
         let value = values[key] ?? []
         switch format {
-        case .variables: return value.contains(0) ? "no variable holds a zero byte" : nil
+        case .variables: return value.contains(0) ? "a variable cannot hold a zero byte" : nil
         case .json:
             let isText = [name(of: key), value].allSatisfy {
                 String(validating: $0, as: UTF8.self) != nil
             }
-            return isText ? nil : "it isn't UTF-8"
+            return isText ? nil : "it is not UTF-8"
         }
     }
 
@@ -104,8 +105,8 @@ struct KeptFile {
             let name = Self.variable(name(of: key))
             if let other = owners[name] {
                 complaints.insert(
-                    "\(String(rawBytes: key)) is left out, because \(String(rawBytes: other)) is "
-                        + "\(String(rawBytes: name)) already")
+                    "\(String(rawBytes: key)) is omitted, because \(String(rawBytes: other)) already "
+                        + "maps to \(String(rawBytes: name))")
                 return nil
             }
             owners[name] = key
@@ -135,7 +136,7 @@ struct KeptFile {
         return settings.pairs
     }
 
-    /// What follows the prefix; of a key that is the prefix its last part.
+    /// The key without the prefix. For the prefix itself, its last segment.
     private func name(of key: [UInt8]) -> [UInt8] {
         let slash = UInt8(ascii: "/")
         let rest = key.starts(with: prefix) ? key.dropFirst(prefix.count) : key[...]
@@ -172,9 +173,10 @@ struct KeptFile {
         return Array(((isName ? "" : "_") + String(letters)).utf8)
     }
 
-    /// As shells read it, and systemd. Docker knows no quotes, so there are none without need.
+    /// Quotes a value for shells and systemd. Docker does not interpret quotes, so they are added
+    /// only when needed.
     private static func quoted(_ value: [UInt8]) -> [UInt8] {
-        // As when a shell puts a command's output into a variable.
+        // Strip trailing newlines, as a shell's command substitution does.
         let lineEnd = UInt8(ascii: "\n")
         let value = value[..<(value.lastIndex { $0 != lineEnd }.map { $0 + 1 } ?? 0)]
         let plain = Array("_-./:,@%+=".utf8)

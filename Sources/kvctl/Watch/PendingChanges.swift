@@ -7,22 +7,21 @@ struct ChangeBatch: Equatable, Sendable {
     var revision: Int64
 }
 
-/// Changes that wait for the command: one batch per revision, in order. The part without time and
-/// processes.
+/// The changes that wait for the command, as one batch per revision. Has no timers or I/O.
 struct PendingChanges {
-    /// Batches that may wait; the watch stops reading beyond, and the server holds the rest.
+    /// At this many pending batches the watch stops reading, and the server holds the rest.
     static let maximumBatches = 1_000
-    /// Events of failed runs that are kept for the next one; beyond, the oldest are dropped.
+    /// The limit on events kept from failed runs. The oldest are dropped first.
     static let maximumFailedEvents = 10_000
 
     private var batches: [ChangeBatch] = []
-    /// What failed runs were given: the next run gets it again, in front of the new.
+    /// The events of failed runs, which the next run receives before the new ones.
     private var failed: [Etcd.Event] = []
 
     var isEmpty: Bool { batches.isEmpty }
     var isFull: Bool { batches.count >= Self.maximumBatches }
 
-    /// Takes events in order of their revisions.
+    /// Appends events, which must be in revision order.
     mutating func add(_ events: [Etcd.Event]) {
         for event in events {
             let revision = event.kv.modRevision
@@ -34,12 +33,12 @@ struct PendingChanges {
         }
     }
 
-    /// Takes a state that was read: one batch, even if it has no events.
+    /// Appends a full read of the state as one batch, even if it has no events.
     mutating func add(state: ChangeBatch) {
         batches.append(state)
     }
 
-    /// What the next run gets: the next revision, or all that wait if they are to be merged.
+    /// The input of the next run: the next revision or, if merging, all pending ones.
     mutating func next(merging: Bool) -> ChangeBatch? {
         guard let first = batches.first, let last = batches.last else { return nil }
         var batch = first
@@ -54,13 +53,13 @@ struct PendingChanges {
         return batch
     }
 
-    /// The run failed: its events come again with the next change.
+    /// Keeps the events of a failed run for redelivery with the next change.
     mutating func putBack(_ batch: ChangeBatch) {
         failed = batch.events.suffix(Self.maximumFailedEvents)
     }
 }
 
-/// Hands changes from the watch to the runner, and stops the watch while too many wait.
+/// Passes changes from the watch to the runner, with backpressure on the watch.
 actor ChangeQueue {
     private var pending = PendingChanges()
     private var taker: CheckedContinuation<Void, Never>?
@@ -85,7 +84,8 @@ actor ChangeQueue {
         wakeTaker()
     }
 
-    /// The next batch; waits for one, and then for `debounce` if that is given, to merge what comes.
+    /// Waits for the next batch. With `debounce`, waits that much longer and merges all pending
+    /// batches.
     func take(debounce: Duration?) async throws -> ChangeBatch {
         while pending.isEmpty {
             if let failure { throw failure }
@@ -93,7 +93,7 @@ actor ChangeQueue {
         }
         if let debounce { try await Task.sleep(for: debounce) }
         guard let batch = pending.next(merging: debounce != nil) else {
-            preconditionFailure("two tasks take from one queue")
+            preconditionFailure("the queue has more than one consumer")
         }
         giver?.resume()
         giver = nil

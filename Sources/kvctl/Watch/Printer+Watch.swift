@@ -30,7 +30,7 @@ extension Printer {
         }.json
     }
 
-    /// One line for a command's stdin: text as text, and anything else in base64 beside it.
+    /// One JSON line for a command's stdin. Fields that are not UTF-8 get the suffix `_base64`.
     static func commandLine(_ event: Etcd.Event) -> [UInt8] {
         let json = JSONObject {
             $0.add("type", .string(event.typeName))

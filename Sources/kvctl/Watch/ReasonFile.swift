@@ -1,10 +1,11 @@
 import ClientCommand
 import Glibc
 
-/// Where a command that refuses what it got may write why: it finds the file as `$MARTLET_REASON`.
+/// The file in which a command can explain why it failed. The command finds it in
+/// `$MARTLET_REASON`.
 final class ReasonFile: Sendable {
     static let variable = "MARTLET_REASON"
-    /// Under this number the command has it, so that it needs no name and is gone with us.
+    /// The command inherits the file as this descriptor, so it needs no name and no cleanup.
     static let commandDescriptor: Int32 = 3
     static let path = "/dev/fd/\(commandDescriptor)"
     private static let maximumBytes = 1_000
@@ -15,7 +16,7 @@ final class ReasonFile: Sendable {
 
     deinit { close(descriptor) }
 
-    /// What is written there, as one line; empty if nothing is.
+    /// The content as one line; empty if the command wrote nothing.
     var text: String {
         var bytes = [UInt8](repeating: 0, count: Self.maximumBytes)
         let count = pread(descriptor, &bytes, bytes.count, 0)

@@ -1,9 +1,9 @@
 import FoundationEssentials
 import KVClient
 
-/// Reads a watched range as a whole and says what has changed since it was last read or followed.
+/// Reads a whole watched range, and reports its differences from the last known state.
 struct StateReader {
-    /// How often a state may slip away while it is read.
+    /// The number of attempts if the revision is compacted during a read.
     private static let tries = 5
     private static let pauseAfterFailure = Duration.milliseconds(500)
 
@@ -29,14 +29,14 @@ struct StateReader {
             } catch let error as KVClientError
                 where error.kind == .refused(.outOfRange) && triesLeft > 0
             {
-                // 1. Some pages were read at a revision. 2. It was compacted, or the cluster was
-                // made anew. 3. The newest state can be read all the same.
+                // The revision was compacted, or the cluster rebuilt, between two pages. Start
+                // again at the latest revision.
                 continue
             }
         }
     }
 
-    /// A state that can't be read now is read later: this program stays up while servers restart.
+    /// Like `read`, but retries transient failures, so that the watch survives server restarts.
     mutating func readPersistently() async throws -> ChangeBatch {
         var hasComplained = false
         while true {
@@ -44,30 +44,29 @@ struct StateReader {
                 return try await read()
             } catch {
                 guard let failure = error as? KVClientError, failure.mayPass else { throw error }
-                if !hasComplained { Output.complain("\(failure); trying again") }
+                if !hasComplained { Output.complain("\(failure); retrying") }
                 hasComplained = true
                 try await Task.sleep(for: Self.pauseAfterFailure)
             }
         }
     }
 
-    /// The cluster was made anew: equal revisions no longer mean equal values.
+    /// Call after a cluster rebuild, when equal revisions no longer imply equal values.
     mutating func distrust() {
         tracker.distrust()
     }
 
-    /// Notes what the watch told.
+    /// Records the events that the watch delivered.
     mutating func follow(_ events: [Etcd.Event]) {
         tracker.follow(events)
     }
 }
 
-/// Which keys exist, so that a deletion isn't missed when the history that told of it was
-/// compacted.
+/// Tracks the existing keys, so that a deletion is detected even if its event was compacted.
 struct KeyTracker {
     private var modRevisions: [Data: Int64] = [:]
 
-    /// Every key that exists counts as changed the next time.
+    /// Marks every known key as changed for the next `replace`.
     mutating func distrust() {
         for key in modRevisions.keys { modRevisions[key] = 0 }
     }
@@ -81,7 +80,7 @@ struct KeyTracker {
         }
     }
 
-    /// Takes the whole state at a revision; what differs comes back as events, ordered by revision.
+    /// Replaces the state, and returns the differences as events in revision order.
     mutating func replace(with pairs: [Etcd.KeyValue], revision: Int64) -> ChangeBatch {
         var vanished = modRevisions
         var events: [Etcd.Event] = []
@@ -99,7 +98,7 @@ struct KeyTracker {
             var event = Etcd.Event()
             event.type = .delete
             event.kv.key = key
-            // When exactly it was deleted is compacted; at this revision it is gone.
+            // The deletion's revision is compacted, so use the revision of the read.
             event.kv.modRevision = revision
             events.append(event)
         }

@@ -90,20 +90,20 @@ struct WatchCommand: AsyncParsableCommand {
     func validate() throws {
         if instance != nil, rev != 0 || prevKv || progressNotify {
             throw ValidationError(
-                "--as begins with the present state; leave out --rev, --prev-kv and --progress-notify"
+                "--as starts from the current state; omit --rev, --prev-kv and --progress-notify"
             )
         }
-        if expand && files.isEmpty { throw ValidationError("--expand needs --env or --json") }
-        if format != nil && !expand { throw ValidationError("--format needs --expand") }
+        if expand && files.isEmpty { throw ValidationError("--expand requires --env or --json") }
+        if format != nil && !expand { throw ValidationError("--format requires --expand") }
         if command.isEmpty,
             !initial || (onError != .retry && !expand) || (debounce != nil && files.isEmpty)
         {
             throw ValidationError(
-                "--debounce, --no-initial and --on-error need a command behind --")
+                "--debounce, --no-initial and --on-error require a command after --")
         }
         if !files.isEmpty, rev != 0 || !initial {
             throw ValidationError(
-                "--env and --json begin with the present state; leave out "
+                "--env and --json start from the current state; omit "
                     + (rev != 0 ? "--rev" : "--no-initial"))
         }
     }
@@ -156,7 +156,7 @@ struct WatchCommand: AsyncParsableCommand {
         while true {
             switch try await watch.next() {
             case .established(let endpoint, _):
-                if isInterrupted { Output.note("kvctl: following again at \(endpoint)") }
+                if isInterrupted { Output.note("kvctl: the watch resumed at \(endpoint)") }
                 isInterrupted = false
             case .events(let events, let revision):
                 Output.write(globals.printer.watch(events, revision: revision))
@@ -164,22 +164,22 @@ struct WatchCommand: AsyncParsableCommand {
                 if progressNotify { Output.note("progress notify: \(revision)") }
             case .interrupted(let error):
                 isInterrupted = true
-                Output.complain("\(error); trying again")
+                Output.complain("\(error); retrying")
             case .compacted(let revision):
                 if let rebuilt = await watch.rebuilt {
                     try await showState(rebuilt, of: watch)
                     continue
                 }
                 throw CommandFailure(
-                    "the changes asked for are compacted; watch with --rev \(revision) or later, "
-                        + "after reading the state")
+                    "the requested revision is compacted; read the current state, then watch with "
+                        + "--rev \(revision) or later")
             }
         }
     }
 
-    /// Of a cluster that was made anew every pair is news; then the watch goes on.
+    /// Prints all keys of a rebuilt cluster as events, and restarts the watch.
     private func showState(_ rebuilt: KVClientError, of watch: Watch) async throws {
-        Output.note("kvctl: \(rebuilt.cause); these are its keys")
+        Output.note("kvctl: \(rebuilt.cause); printing its current keys")
         var reader = StateReader(try globals.makeClient(), range.range)
         let state = try await reader.readPersistently()
         if !state.events.isEmpty {

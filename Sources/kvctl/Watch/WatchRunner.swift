@@ -3,9 +3,10 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// Writes files and runs a command on every change of a range: never two at a time, never skipping a revision.
+/// Writes files and runs a command for every change of a range. Runs never overlap, and no revision
+/// is skipped.
 struct WatchRunner {
-    /// What happens when the command fails.
+    /// The values of `--on-error`.
     enum FailurePolicy: String, CaseIterable, Sendable {
         case retry
         case stop
@@ -13,18 +14,18 @@ struct WatchRunner {
 
     let client: KVClient
     let options: WatchOptions
-    /// Who reads, if rollouts are to be heeded.
+    /// The rollout subscriber, with `--as`.
     let instance: WatchingInstance?
-    /// What is written before the command runs.
+    /// The files to write before each run of the command.
     let files: [KeptFile]
-    /// Empty for none.
+    /// Empty if there is no command.
     let command: [String]
     let runsInitially: Bool
     let debounce: Duration?
     let onFailure: FailurePolicy
 
-    /// Runs until a signal ends it, the server refuses the watch, or the command fails and the
-    /// policy is to stop.
+    /// Runs until a termination signal arrives, the server rejects the watch, or the command fails
+    /// under the policy `stop`.
     ///
     /// - Returns: the exit code.
     func run() async throws -> Int32 {
@@ -39,7 +40,7 @@ struct WatchRunner {
                 await current.take(signal)
                 guard signal.asksForEnd else { continue }
                 runner.cancel()
-                await queue.fail(.init(.cancelled, cause: "ended by signal \(signal.number)"))
+                await queue.fail(.init(.cancelled, cause: "terminated by signal \(signal.number)"))
             }
         }
         defer { ending.cancel() }
@@ -49,7 +50,7 @@ struct WatchRunner {
         return try result.get()
     }
 
-    // MARK: Following
+    // MARK: Watching
 
     private func follow(into queue: ChangeQueue) async {
         do {
@@ -72,7 +73,7 @@ struct WatchRunner {
             while true {
                 switch try await watch.next() {
                 case .established(let endpoint, _):
-                    if isInterrupted { Output.note("kvctl: following again at \(endpoint)") }
+                    if isInterrupted { Output.note("kvctl: the watch resumed at \(endpoint)") }
                     isInterrupted = false
                 case .events(let events, _):
                     reader.follow(events)
@@ -80,7 +81,7 @@ struct WatchRunner {
                 case .progress: break
                 case .interrupted(let error):
                     isInterrupted = true
-                    Output.complain("\(error); trying again")
+                    Output.complain("\(error); retrying")
                 case .compacted(let revision):
                     if let rebuilt = await watch.rebuilt {
                         Output.note("kvctl: \(rebuilt.cause); reading the state again")
@@ -106,7 +107,7 @@ struct WatchRunner {
     private func runCommands(from queue: ChangeQueue, _ current: CurrentChild) async throws -> Int32
     {
         var files = files
-        // Of a file only the newest content counts.
+        // Without a command, merge pending changes, because only a file's latest content matters.
         let debounce = command.isEmpty ? debounce ?? .zero : debounce
         while true {
             let batch = try await queue.take(debounce: debounce)
@@ -153,8 +154,8 @@ struct WatchRunner {
 }
 
 extension WatchRunner {
-    /// Writes the files. Returns false, and leaves all of them alone, if the values cannot be
-    /// expanded; without a valid earlier version to keep, that ends the watch.
+    /// Writes the files. If the values cannot be expanded, changes no file and returns false, or
+    /// throws if there is no earlier valid version.
     fileprivate func update(_ files: inout [KeptFile], with batch: ChangeBatch) async throws -> Bool
     {
         for index in files.indices { files[index].take(batch.events) }
@@ -173,7 +174,7 @@ extension WatchRunner {
         return true
     }
 
-    /// What fails here ends the watch. The cluster is to remember that the values got nowhere.
+    /// Runs work whose failure ends the watch, and first reports that failure to the cluster.
     fileprivate func tellingFailure<Value>(
         at revision: Int64, _ work: () async throws -> Value
     ) async throws -> Value {
@@ -186,9 +187,9 @@ extension WatchRunner {
     }
 }
 
-/// etcdctl's variables, without the quotes that it puts around them.
+/// etcdctl's environment variables, without the quotes that etcdctl adds to the values.
 enum WatchEnvironment {
-    /// Longer values would make starting the command fail; they come on stdin only.
+    /// A longer value would make exec fail, so it is passed only on stdin.
     static let maximumValueBytes = 64 << 10
 
     /// The last event's type, key and value, and the last revision.
@@ -206,7 +207,7 @@ enum WatchEnvironment {
         return variables
     }
 
-    /// Nil if it can't be a variable. Bytes that are no UTF-8 go through as they are.
+    /// Nil if a variable cannot hold the data. Invalid UTF-8 is passed unchanged.
     private static func text(_ data: Data) -> String? {
         guard data.count <= maximumValueBytes, !data.contains(0) else { return nil }
         return String(rawBytes: data)

@@ -3,23 +3,22 @@ import KVClient
 import KVRollouts
 import Settings
 
-/// An instance for which a range is watched.
+/// The rollout subscriber of `kvctl watch --as`.
 struct WatchingInstance: Sendable {
-    /// The name and labels, as they were given.
+    /// The argument of `--as`.
     let text: String
     private let client: KVClient
     private let range: KeyRange
     private let identity: InstanceIdentity
     private let reports: InstanceReports
 
-    /// - Parameter text: the name, and labels.
     init(_ text: String, _ client: KVClient, of range: RangeArguments) throws(CommandFailure) {
         (identity, self.text) = (try SubscriberOption.identity(text), text)
         (self.client, self.range) = (client, range.range)
         reports = InstanceReports(client, of: identity, range: range.key)
     }
 
-    /// Hands on the present state, and then each change, until the task is cancelled.
+    /// Passes the current state and then each change to `take`, until the task is cancelled.
     func follow(_ take: (ChangeBatch) async throws -> Void) async throws {
         var tracker = KeyTracker()
         let seen = client.follow(
@@ -32,30 +31,30 @@ struct WatchingInstance: Sendable {
             case .changes(let events, let revision):
                 tracker.follow(events)
                 try await take(ChangeBatch(events: events, revision: revision))
-            case .interrupted(let error): Output.complain("\(error); trying again")
-            case .resumed: Output.note("kvctl: following again")
+            case .interrupted(let error): Output.complain("\(error); retrying")
+            case .resumed: Output.note("kvctl: the watch resumed")
             }
         }
     }
 
-    /// Tells the cluster that the instance runs a revision. Without a right to, it goes on all the same.
+    /// Reports an applied revision. A failure, such as a missing permission, is only printed.
     func runs(_ revision: Int64) async {
         await tell { () throws(KVClientError) in try await reports.runs(revision) }
     }
 
-    /// Tells the cluster that the instance can't work with what it got at a revision.
+    /// Reports that a revision could not be applied.
     func refuses(_ reason: String, at revision: Int64) async {
         await tell { () throws(KVClientError) in try await reports.refuses(reason, at: revision) }
     }
 
-    /// The instance goes, and with it what it said.
+    /// Removes the subscriber's status.
     func end() async { await reports.end() }
 
     private func tell(_ report: () async throws(KVClientError) -> Void) async {
         do throws(KVClientError) {
             try await report()
         } catch {
-            Output.complain("the cluster isn't told what this instance runs: \(error)")
+            Output.complain("cannot report the subscriber's status: \(error)")
         }
     }
 }
