@@ -4,6 +4,8 @@ FROM docker.io/library/swift:6.3-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends dpkg-dev python3
 WORKDIR /src
 COPY . .
+# The context has no .git: pass --build-arg MARTLET_COMMIT="$(Scripts/commit.sh)".
+ARG MARTLET_COMMIT
 RUN Scripts/package.sh --out /packages
 
 # `--build-context packages=DIRECTORY` replaces this stage with packages that are already built.

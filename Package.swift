@@ -50,7 +50,8 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.2"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
+        // CPathValidation includes its private BoringSSL headers, which any minor version can change.
+        .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
         // Its default traits import all of Foundation, which adds 40 MB of ICU data to a program.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
@@ -79,7 +80,14 @@ let package = Package(
             name: "CJemalloc", path: "Sources/Support/C/CJemalloc",
             linkerSettings: [.linkedLibrary("jemalloc")]),
         library("Sources/Support/C/CPathValidation", ["NIOSSL"]),
+        .target(
+            name: "CRelease", path: "Sources/Support/C/CRelease",
+            cSettings: [
+                .define("MARTLET_COMMIT", to: "\"\(Context.environment["MARTLET_COMMIT"] ?? "")\"")
+            ]),
 
+        library("Sources/Support/Release", ["CRelease"]),
+        library("Sources/Support/ClusterPrograms", ["KVServer", "kvctl"]),
         library("Sources/Support/Settings"),
         library("Sources/Support/ByteCoding"),
         library("Sources/Support/JSONCoding"),
@@ -129,7 +137,7 @@ let package = Package(
                 "NIOCore", "NIOSSL", "NIOTLS",
             ]),
 
-        .target(name: "WebUI", path: "Sources/WebUI", resources: [.embedInCode("Files")]),
+        library("Sources/WebUI", exclude: ["Files"]),
         program(
             "Sources/KVServer",
             [
@@ -137,7 +145,8 @@ let package = Package(
                 "Certificates",
                 "Crypto", "CryptoExtras", "DataDirectory", "DurableLog", "EtcdJSON", "EtcdWire",
                 "FileAccess", "HTTP2", "IPAddresses", "JSONCoding", "KVCore", "Logging", "NIOCore",
-                "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore", "Replica",
+                "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore", "Release",
+                "Replica",
                 "SecureTransport", "ServiceProcess", "Settings", "SocketTransport", "TextDecoding",
                 "ValueRules", "WebUI", "YAMLParsing",
             ]),
@@ -168,7 +177,8 @@ let package = Package(
                 "Crypto",
                 "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "JSONCoding", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
-                "LineDiff", "NIOCore", "NIOPosix", "Replica", "Settings", "SocketTransport",
+                "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
+                "SocketTransport",
                 "ValueRules",
             ]),
 
@@ -194,7 +204,7 @@ let package = Package(
                 "AgentCore", "ArgumentParser", "AsyncHTTPClient", "ClientCommand", "FileAccess",
                 "IPAddresses", "KVClient",
                 "KVDiscovery", "KVRollouts", "LineDiff", "Logging", "NIOCore", "NIOPosix",
-                "ServiceProcess", "Settings",
+                "Release", "ServiceProcess", "Settings",
             ]),
 
         library(

@@ -19,6 +19,9 @@ work=$out/work
 log=$out/build.log
 training_port=28379
 
+MARTLET_COMMIT=$(Scripts/commit.sh)
+export MARTLET_COMMIT
+
 say() { printf '%s\n' "$*"; }
 
 # All that the result depends on, the compiler included.

@@ -147,34 +147,46 @@ install_missing() {
 build() {
     command -v swift >/dev/null || die "swift is not on PATH; install the Swift 6.3 toolchain"
     mkdir -p "$dir"
-    local log="$dir/build.log" product products=(kvserver kvctl)
-    if has_agent; then products+=(kvagent); fi
+    local log="$dir/build.log" goal goals=(--target=ClusterPrograms)
+    if has_agent; then goals+=(--product=kvagent); fi
     if [ ! -x "$(bin)/kvserver" ]; then
         say "first build; README.md says how long it takes (log: $log)"
     fi
     : >"$log"
-    if ! (cd "$root" && for product in "${products[@]}"; do
-        Scripts/swiftpm.sh build release --product "$product" 2>&1 || exit
+    if ! (cd "$root" && for goal in "${goals[@]}"; do
+        Scripts/swiftpm.sh build release "$goal" 2>&1 || exit
     done) | tee "$log" | progress; then
         tail -n 20 "$log" >&2
         die "the build failed; the whole log is in $log"
     fi
 }
 
-# Shows the compiler's [n/m] on one line of a terminal, and now and then elsewhere.
+# Shows the elapsed time and the phase: on one line of a terminal, and otherwise every 20 seconds.
 progress() {
-    local line last=0
-    while IFS= read -r line; do
-        case $line in
-        \[*/*\]*)
-            if [ -t 1 ]; then
-                printf '\r\033[K%s' "${line:0:78}"
-            elif [ $((SECONDS - last)) -ge 20 ]; then
-                last=$SECONDS
-                say "  ${line%%]*}]"
-            fi
-            ;;
-        esac
+    local line="" phase="resolving packages" shown="" last=0 status text
+    while :; do
+        status=0
+        IFS= read -r -t 1 text || status=$?
+        line+=$text
+        # A status above 128 is a timeout: one module can compile for minutes without any output.
+        if ((status > 0 && status <= 128)); then break; fi
+        if ((status == 0)); then
+            case $line in
+            \[*\]\ Compiling\ *.cc | \[*\]\ Compiling\ *.c | \[*\]\ Compiling\ *.S) phase="compiling C and C++" ;;
+            \[*\]\ Compiling\ *) text=${line#*Compiling }; phase="compiling Swift, ${text%% *} is done" ;;
+            \[*\]\ Linking\ *) phase="linking ${line##* }" ;;
+            Building\ for\ *) phase="planning the build" ;;
+            esac
+            line=""
+        fi
+        printf -v text '  %d:%02d  %s' $((SECONDS / 60)) $((SECONDS % 60)) "$phase"
+        if [ -t 1 ]; then
+            [ "$text" = "$shown" ] || printf '\r\033[K%s' "${text:0:78}"
+            shown=$text
+        elif ((SECONDS - last >= 20)); then
+            last=$SECONDS
+            say "$text"
+        fi
     done
     if [ -t 1 ]; then printf '\r\033[K'; fi
 }

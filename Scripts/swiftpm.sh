@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs `swift build` or `swift test` with the flags that make a cold build cheaper: no debug
-# information, and a precompiled header for the two copies of BoringSSL.
+# information, a precompiled header for the two copies of BoringSSL, and no optimization of modules
+# whose speed does not matter.
 #   Scripts/swiftpm.sh build release --product kvserver
 #   Scripts/swiftpm.sh test debug --filter RaftCoreTests
 # Use plain `swift build` for a debugger. Switching between the two rebuilds everything.
@@ -19,6 +20,15 @@ flags=(-c "$configuration" -debug-info-format none)
 toolchain=$(dirname "$(command -v swiftc)")
 [ -x "$toolchain/clang" ] || toolchain=$(dirname "$(readlink -f "$toolchain/swiftc")")
 if [ -x "$toolchain/ld.lld" ]; then flags+=(-Xswiftc -use-ld=lld); fi
+
+if [ "$configuration" = release ]; then
+    MARTLET_COMMIT=$(Scripts/commit.sh)
+    MARTLET_SWIFT_FRONTEND=$(dirname "$(readlink -f "$toolchain/swiftc")")/swift-frontend
+    export MARTLET_COMMIT MARTLET_SWIFT_FRONTEND
+    if [ -x "$MARTLET_SWIFT_FRONTEND" ]; then
+        flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Scripts/swift-frontend.sh")
+    fi
+fi
 
 # Each of BoringSSL's C++ files spends over a third of its time parsing the same standard headers.
 # A precompiled header is valid only for the compiler and the options that SwiftPM uses.

@@ -30,7 +30,8 @@ build kvsim
 .build/release/kvsim run --from 1 --seeds 1000 --all-bounds >.build/simulator.log 2>&1 &
 simulator=$!
 trap 'kill "$simulator" 2>/dev/null' EXIT
-build kvserver kvctl kvagent kvmicro
+Scripts/swiftpm.sh build release --target ClusterPrograms
+build kvagent kvmicro
 trap - EXIT
 wait "$simulator" || { cat .build/simulator.log; exit 1; }
 cat .build/simulator.log

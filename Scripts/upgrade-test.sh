@@ -136,8 +136,7 @@ newest_version() (
 )
 
 if [ -z "$new" ]; then
-    Scripts/swiftpm.sh build release --product kvserver
-    Scripts/swiftpm.sh build release --product kvctl
+    Scripts/swiftpm.sh build release --target ClusterPrograms
     new=$PWD/.build/release
 fi
 mkdir -p "$folder"

@@ -19,6 +19,7 @@ IMPLICIT: set[str] = {
 NOT_IMPORTED: dict[str, set[str]] = {
     "SystemTests": {"KVServer", "kvagent", "kvctl"},
     "ProcessSupport": {"CSerialTests"},
+    "ClusterPrograms": {"KVServer", "kvctl"},
 }
 
 

@@ -4,6 +4,7 @@ import ArgumentParser
 import ClientCommand
 import Glibc
 import KVClient
+import Release
 
 @main
 enum Entry {
@@ -56,7 +57,8 @@ struct KVAgentCommand: ParsableCommand {
               1  failure; see stderr
               2  invalid arguments
             """,
-        version: "kvagent version: \(ProductVersion.martlet)",
+        version: "kvagent version: \(Release.version)"
+            + (Release.commit.map { "\nCommit: \($0)" } ?? ""),
         subcommands: [RunCommand.self, StatusCommand.self, RenderCommand.self],
         defaultSubcommand: RunCommand.self)
 }

@@ -1,10 +1,15 @@
-import Glibc
 import HTTP2
 import Logging
 import NIOCore
 import NIOPosix
 import SecureTransport
 import Synchronization
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// Holds one connection per endpoint, opened on demand.
 actor ConnectionPool {

@@ -1,6 +1,11 @@
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// The retained changes of some keys: the newest revision first, and each revision by key.
 package struct ChangeLog {

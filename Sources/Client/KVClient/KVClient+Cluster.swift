@@ -1,8 +1,13 @@
 import Crypto
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
 import HTTP2
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension KVClient {
     /// The endpoints, in configured order. Requests for a single member take an index into this

@@ -1,7 +1,12 @@
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
 import HTTP2
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// A held lock, or the leadership of an election. Both use the same queue of keys.
 public struct Hold: Equatable, Sendable {

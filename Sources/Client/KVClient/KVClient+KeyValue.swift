@@ -1,6 +1,11 @@
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension KVClient {
     /// Reads keys.

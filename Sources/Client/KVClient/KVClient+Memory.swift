@@ -1,6 +1,11 @@
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// Entries of the cluster's change history, which outlives compaction.
 public struct KeptChanges: Equatable, Sendable {

@@ -1,6 +1,11 @@
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension Etcd {
     /// A role's permission to read or write a key range.

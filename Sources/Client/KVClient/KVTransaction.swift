@@ -1,4 +1,8 @@
-import FoundationEssentials
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// A key or value: a `String`, which is stored as UTF-8, `[UInt8]` or `Data`.
 public protocol KVBytes: Sendable {

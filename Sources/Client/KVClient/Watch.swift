@@ -1,7 +1,12 @@
 import EtcdMessages
 import EtcdWire
-import FoundationEssentials
 import HTTP2
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// The parameters of a watch.
 public struct WatchOptions: Equatable, Sendable {

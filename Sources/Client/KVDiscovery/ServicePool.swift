@@ -1,5 +1,10 @@
 import KVClient
-import Glibc
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// The algorithm that selects an instance.
 public enum PickStrategy: String, CaseIterable, Sendable {

@@ -1,6 +1,11 @@
 import EtcdWire
-import FoundationEssentials
 import KVClient
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// A subscriber's view of a range: the stable values, overlaid with the staged values of the
 /// rollouts that target it. Performs no I/O.

@@ -2,7 +2,6 @@ import Crypto
 import JSONCoding
 import KVCore
 import NIOHTTP1
-import WebUI
 
 /// The page under `/ui/`, for people with a browser.
 ///
@@ -21,13 +20,13 @@ struct PageEndpoints {
                 .permanentRedirect, type: "text/plain; charset=utf-8", "the page is at /ui/\n",
                 headers: [("location", Self.root)])
         }
-        for file in PageFile.all {
+        for file in WebAsset.all {
             let path = Self.root + (file.name == "index.html" ? "" : file.name)
             router.on(path) { request, exchange in serve(file, request, exchange) }
         }
     }
 
-    private func serve(_ file: PageFile, _ request: HTTPRequest, _ exchange: HTTPExchange) {
+    private func serve(_ file: WebAsset, _ request: HTTPRequest, _ exchange: HTTPExchange) {
         let bytes = file.bytes
         let wantsGzip = GzipEncoding.isAccepted(by: request.headers)
         let digest = Base64.encode(Array(SHA256.hash(data: bytes).prefix(12)))

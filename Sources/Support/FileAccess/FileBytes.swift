@@ -1,5 +1,10 @@
-import Glibc
 import Settings
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// Bounded reads and complete writes. Paths need not be UTF-8: see `String(rawBytes:)`.
 package enum FileBytes {
@@ -32,7 +37,7 @@ package enum FileBytes {
     package static func readChunk(_ descriptor: Int32, name: String) throws(FileError) -> [UInt8] {
         var count = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: chunkBytes) { buffer, initialized in
-            count = retryingInterrupts { Glibc.read(descriptor, buffer.baseAddress, buffer.count) }
+            count = retryingInterrupts { systemRead(descriptor, buffer.baseAddress, buffer.count) }
             initialized = max(count, 0)
         }
         if count < 0, errno == EAGAIN {
@@ -50,7 +55,7 @@ package enum FileBytes {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = retryingInterrupts {
-                rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+                rest.withUnsafeBytes { systemWrite(descriptor, $0.baseAddress, $0.count) }
             }
             if count < 0, errno == EAGAIN {
                 waitUntilReady(descriptor, for: POLLOUT)
@@ -66,6 +71,16 @@ package enum FileBytes {
         var waiting = pollfd(fd: descriptor, events: Int16(event), revents: 0)
         _ = poll(&waiting, 1, -1)
     }
+}
+
+// Within `FileBytes`, its own methods shadow the C functions, whose module depends on the platform.
+private func systemRead(_ descriptor: Int32, _ bytes: UnsafeMutableRawPointer?, _ count: Int) -> Int
+{
+    read(descriptor, bytes, count)
+}
+
+private func systemWrite(_ descriptor: Int32, _ bytes: UnsafeRawPointer?, _ count: Int) -> Int {
+    write(descriptor, bytes, count)
 }
 
 func retryingInterrupts<Value: SignedInteger>(_ call: () -> Value) -> Value {

@@ -1,5 +1,10 @@
-import Glibc
 import Settings
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// What a path means to a writer. Links, pipes, devices and `-` are interpreted here only.
 package enum FileDestination: Equatable, Sendable {
@@ -84,7 +89,7 @@ package enum FileDestination: Equatable, Sendable {
             var (link, directory) = (stat(), stat())
             guard lstat(name.cPath, &link) == 0, link.st_mode & S_IFMT == S_IFLNK, !isInProc(link),
                 stat(name.cPath, &directory) == 0,
-                checked.insert([link.st_dev, link.st_ino]).inserted
+                checked.insert([UInt(truncatingIfNeeded: link.st_dev), UInt(link.st_ino)]).inserted
             else { continue }
             let next: String = try target(ofLink: name)
             try check([link.st_uid], target: directory, at: next, name: name)

@@ -1,4 +1,8 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// A failed file operation.
 package struct FileError: Error, Equatable, CustomStringConvertible {

@@ -1,5 +1,10 @@
-import FoundationEssentials
 import JSONCoding
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// A client's last known state, for starting while no server is reachable.
 ///

@@ -1,4 +1,8 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// Output whose destination the user names: a file is replaced atomically, a stream is written to.
 package final class OutputFile {

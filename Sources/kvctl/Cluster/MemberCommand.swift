@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSONCoding
+import ClientCommand
 import KVClient
 import Settings
 

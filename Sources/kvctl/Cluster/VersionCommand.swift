@@ -1,15 +1,16 @@
 import ArgumentParser
-import ClientCommand
 import JSONCoding
+import Release
 
 /// `kvctl version`.
 struct VersionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "version", abstract: "Show the kvctl and API versions.")
 
-    static let martlet = ProductVersion.martlet
     static let api = "3.6"
-    static let text = "kvctl version: \(martlet)\nAPI version: \(api)"
+    static let text =
+        "kvctl version: \(Release.version)\nAPI version: \(api)"
+        + (Release.commit.map { "\nCommit: \($0)" } ?? "")
 
     @OptionGroup var globals: GlobalOptions
 
@@ -17,7 +18,9 @@ struct VersionCommand: ParsableCommand {
         switch globals.writeOut {
         case .simple, .table: Output.write(Self.text + "\n")
         case .json:
-            let json = JSON.object([("version", .string(Self.martlet)), ("api", .string(Self.api))])
+            let json = JSON.object(
+                [("version", .string(Release.version)), ("api", .string(Self.api))]
+                    + (Release.commit.map { [("commit", .string($0))] } ?? []))
             Output.write(json.text + "\n")
         }
     }

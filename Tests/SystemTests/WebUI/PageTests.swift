@@ -10,10 +10,14 @@ struct PageTests {
     @Test("the program holds every file of the page") func files() throws {
         let folder = Repository.url("Sources/WebUI/Files")
         let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
-        #expect(PageFile.all.map(\.name).sorted() == names.sorted())
-        for file in PageFile.all {
-            let content = try Data(contentsOf: folder.appendingPathComponent(file.name))
-            #expect(Data(file.bytes) == content, "\(file.name)")
+        var count = 0
+        let first = martlet_web_assets(&count)
+        let assets = UnsafeBufferPointer(start: first, count: count)
+        #expect(assets.map { String(cString: $0.name) }.sorted() == names.sorted())
+        for asset in assets {
+            let name = String(cString: asset.name)
+            let content = try Data(contentsOf: folder.appendingPathComponent(name))
+            #expect(Data(bytes: asset.bytes, count: asset.count) == content, "\(name)")
         }
     }
 

@@ -1,0 +1,172 @@
+// SwiftPM's embedInCode would turn each file into an array literal, which takes the Swift compiler
+// most of a minute. #embed takes no time.
+#pragma clang diagnostic ignored "-Wc23-extensions"
+
+#include "WebUI.h"
+
+static const unsigned char index_html[] = {
+#embed "Files/index.html"
+};
+static const unsigned char style_css[] = {
+#embed "Files/style.css"
+};
+static const unsigned char icon_svg[] = {
+#embed "Files/icon.svg"
+};
+static const unsigned char app_js[] = {
+#embed "Files/app.js"
+};
+static const unsigned char bytes_js[] = {
+#embed "Files/bytes.js"
+};
+static const unsigned char changelog_js[] = {
+#embed "Files/changelog.js"
+};
+static const unsigned char changes_js[] = {
+#embed "Files/changes.js"
+};
+static const unsigned char changetable_js[] = {
+#embed "Files/changetable.js"
+};
+static const unsigned char cluster_js[] = {
+#embed "Files/cluster.js"
+};
+static const unsigned char codefield_js[] = {
+#embed "Files/codefield.js"
+};
+static const unsigned char diff_js[] = {
+#embed "Files/diff.js"
+};
+static const unsigned char dom_js[] = {
+#embed "Files/dom.js"
+};
+static const unsigned char editor_js[] = {
+#embed "Files/editor.js"
+};
+static const unsigned char effects_js[] = {
+#embed "Files/effects.js"
+};
+static const unsigned char follow_js[] = {
+#embed "Files/follow.js"
+};
+static const unsigned char gateway_js[] = {
+#embed "Files/gateway.js"
+};
+static const unsigned char history_js[] = {
+#embed "Files/history.js"
+};
+static const unsigned char instances_js[] = {
+#embed "Files/instances.js"
+};
+static const unsigned char keypane_js[] = {
+#embed "Files/keypane.js"
+};
+static const unsigned char keys_js[] = {
+#embed "Files/keys.js"
+};
+static const unsigned char leases_js[] = {
+#embed "Files/leases.js"
+};
+static const unsigned char listing_js[] = {
+#embed "Files/listing.js"
+};
+static const unsigned char live_js[] = {
+#embed "Files/live.js"
+};
+static const unsigned char login_js[] = {
+#embed "Files/login.js"
+};
+static const unsigned char member_js[] = {
+#embed "Files/member.js"
+};
+static const unsigned char memory_js[] = {
+#embed "Files/memory.js"
+};
+static const unsigned char overrides_js[] = {
+#embed "Files/overrides.js"
+};
+static const unsigned char permissions_js[] = {
+#embed "Files/permissions.js"
+};
+static const unsigned char reserved_js[] = {
+#embed "Files/reserved.js"
+};
+static const unsigned char revert_js[] = {
+#embed "Files/revert.js"
+};
+static const unsigned char revoke_js[] = {
+#embed "Files/revoke.js"
+};
+static const unsigned char rolloutlist_js[] = {
+#embed "Files/rolloutlist.js"
+};
+static const unsigned char rollouts_js[] = {
+#embed "Files/rollouts.js"
+};
+static const unsigned char rules_js[] = {
+#embed "Files/rules.js"
+};
+static const unsigned char saving_js[] = {
+#embed "Files/saving.js"
+};
+static const unsigned char services_js[] = {
+#embed "Files/services.js"
+};
+static const unsigned char spans_js[] = {
+#embed "Files/spans.js"
+};
+static const unsigned char validation_js[] = {
+#embed "Files/validation.js"
+};
+static const unsigned char value_js[] = {
+#embed "Files/value.js"
+};
+
+#define ASSET(name, extension) {#name "." #extension, name##_##extension, sizeof name##_##extension}
+
+static const martlet_web_asset assets[] = {
+    ASSET(index, html),
+    ASSET(style, css),
+    ASSET(icon, svg),
+    ASSET(app, js),
+    ASSET(bytes, js),
+    ASSET(changelog, js),
+    ASSET(changes, js),
+    ASSET(changetable, js),
+    ASSET(cluster, js),
+    ASSET(codefield, js),
+    ASSET(diff, js),
+    ASSET(dom, js),
+    ASSET(editor, js),
+    ASSET(effects, js),
+    ASSET(follow, js),
+    ASSET(gateway, js),
+    ASSET(history, js),
+    ASSET(instances, js),
+    ASSET(keypane, js),
+    ASSET(keys, js),
+    ASSET(leases, js),
+    ASSET(listing, js),
+    ASSET(live, js),
+    ASSET(login, js),
+    ASSET(member, js),
+    ASSET(memory, js),
+    ASSET(overrides, js),
+    ASSET(permissions, js),
+    ASSET(reserved, js),
+    ASSET(revert, js),
+    ASSET(revoke, js),
+    ASSET(rolloutlist, js),
+    ASSET(rollouts, js),
+    ASSET(rules, js),
+    ASSET(saving, js),
+    ASSET(services, js),
+    ASSET(spans, js),
+    ASSET(validation, js),
+    ASSET(value, js),
+};
+
+const martlet_web_asset *martlet_web_assets(size_t *count) {
+    *count = sizeof assets / sizeof assets[0];
+    return assets;
+}
