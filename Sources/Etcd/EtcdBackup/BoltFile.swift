@@ -1,20 +1,25 @@
 import ByteCoding
 
-/// A bbolt database as etcd's snapshots hold it: two meta pages, and a B+tree of pages for the buckets
-/// and for the content of each.
+/// A reader for the bbolt database in an etcd snapshot: two meta pages, a B+tree of buckets, and a
+/// B+tree for the contents of each bucket.
 ///
-/// All numbers are little-endian. A page begins with id u64, flags u16, count u16, overflow u32 (further
-/// pages that belong to it). A meta page has behind that: magic u32, version u32, page size u32, flags
-/// u32, the root bucket (root page u64, sequence u64), the free list's page u64, the number of pages u64,
-/// transaction u64, and FNV-1a of all that u64. The elements of a branch are {offset u32, key length u32,
-/// page u64}, those of a leaf {flags u32, offset u32, key length u32, value length u32}; offsets count from
-/// the element. A small bucket has no pages: its only one stands behind it in the root's leaf.
+/// All integers are little-endian.
+///
+/// - Page header: ID u64, flags u16, count u16, overflow u32 (the number of additional pages).
+/// - Meta page, after the header: magic u32, version u32, page size u32, flags u32, root bucket
+///   (root page u64, sequence u64), free list page u64, page count u64, transaction u64, and the
+///   FNV-1a hash of these fields u64.
+/// - Branch element: offset u32, key length u32, page u64.
+/// - Leaf element: flags u32, offset u32, key length u32, value length u32.
+///
+/// Offsets are relative to the element. A small bucket is stored inline: its only page follows its
+/// header in a leaf of the root tree.
 struct BoltFile {
-    /// Puts bytes of the file into a buffer, which has exactly that size then.
+    /// Reads a byte range of the file into a buffer, which is resized to exactly `byteCount`.
     typealias Read = (
         _ offset: Int, _ byteCount: Int, _ buffer: inout [UInt8]
     ) throws(EtcdBackupError) -> Void
-    /// Takes an element: its bucket, key and value, and where in the file it is.
+    /// Receives an element's bucket, key, value and file offset.
     typealias Visit = (
         _ bucket: [UInt8], _ key: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>, _ offset: Int
     ) throws(EtcdBackupError) -> Void
@@ -30,24 +35,24 @@ struct BoltFile {
         static let freeListFlag: UInt16 = 0x10
         static let bucketFlag: UInt32 = 0x01
         static let bucketHeaderBytes = 16
-        /// The free list of a database that doesn't keep it, as etcd's.
+        /// The free list page ID of a database that does not persist its free list, such as etcd's.
         static let noFreeList = UInt64.max
-        /// In place of a count that two bytes can't say.
+        /// Marks a count that does not fit into 16 bits and is stored after the page header.
         static let countElsewhere = 0xFFFF
         static let pageBytes = [512, 1_024, 2_048, 4_096, 8_192, 16_384, 32_768, 65_536]
     }
 
-    /// Bytes of a page with what belongs to it. A leaf has four elements at most that don't fit into one
-    /// page, so this is far more than the largest values that are taken over.
+    /// The maximum size of a page including its overflow pages. An overflowing leaf has at most
+    /// four elements, so this is far above the largest value that can be imported.
     static let maximumNodeBytes = 256 << 20
-    /// Levels of a tree. A branch has two children at least.
+    /// The maximum depth of a tree. A branch has at least two children.
     static let maximumDepth = 40
 
     private let read: Read
     private let pageBytes: Int
     private let pageCount: UInt64
     private let root: UInt64
-    /// Pages that are free or were visited: none is part of two things.
+    /// A bitmap of the free and visited pages, which detects a page that is referenced twice.
     private var taken: [UInt64]
 
     /// Reads the meta pages and the free list.
@@ -67,7 +72,7 @@ struct BoltFile {
         if meta.freeList != Layout.noFreeList { try readFreeList(meta.freeList) }
     }
 
-    /// Visits all buckets, and all elements of each, in order. To be called once.
+    /// Visits all buckets and their elements in key order. Call this only once.
     mutating func visitAll(
         bucket begin: ([UInt8]) -> Void, _ visit: Visit
     ) throws(EtcdBackupError) {
@@ -75,14 +80,14 @@ struct BoltFile {
             (file, page, element) throws(EtcdBackupError) in
             let name = Array(page.bytes[element.key])
             guard element.isBucket, element.value.count >= Layout.bucketHeaderBytes else {
-                throw page.damage("the root has something else than a bucket")
+                throw page.damage("the root bucket has an element that is not a bucket")
             }
             begin(name)
             let root = page.bytes.integer(UInt64.self, at: element.value.lowerBound)
             let visitOne = {
                 (_: inout BoltFile, page: Page, element: Element)
                     throws(EtcdBackupError) in
-                guard !element.isBucket else { throw page.damage("a bucket stands in another") }
+                guard !element.isBucket else { throw page.damage("unexpected nested bucket") }
                 try visit(
                     name, page.bytes[element.key], page.bytes[element.value],
                     page.offset + element.key.lowerBound)
@@ -93,7 +98,7 @@ struct BoltFile {
                 let place = element.value.dropFirst(Layout.bucketHeaderBytes)
                 let inner = try Page(
                     Array(page.bytes[place]), offset: page.offset + place.lowerBound)
-                guard inner.isLeaf else { throw inner.damage("a small bucket has no leaf") }
+                guard inner.isLeaf else { throw inner.damage("an inline bucket has no leaf page") }
                 var last: [UInt8] = []
                 try file.visit(inner, &last, visitOne)
             }
@@ -102,17 +107,17 @@ struct BoltFile {
 
     // MARK: Pages
 
-    /// A page with all that belongs to it.
+    /// A page including its overflow pages.
     private struct Page {
         let bytes: [UInt8]
-        /// Where it begins in the file.
+        /// The page's offset in the file.
         let offset: Int
         let flags: UInt16
         let count: Int
 
         init(_ bytes: [UInt8], offset: Int) throws(EtcdBackupError) {
             guard bytes.count >= Layout.pageHeaderBytes else {
-                throw .damaged(offset: offset, reason: "a page is cut off")
+                throw .damaged(offset: offset, reason: "a page is truncated")
             }
             self.bytes = bytes
             self.offset = offset
@@ -127,22 +132,22 @@ struct BoltFile {
             .damaged(offset: offset, reason: reason)
         }
 
-        /// So many bytes at an offset that counts from an element.
+        /// Returns the range of `byteCount` bytes at an offset relative to an element.
         func range(
             _ element: Int, _ offset: Int, _ byteCount: Int
         ) throws(EtcdBackupError) -> Range<Int> {
-            // Each is below 2^32.
+            // Each term is below 2^32, so the sum cannot overflow.
             guard element + offset + byteCount <= bytes.count else {
-                throw damage("an element reaches beyond its page")
+                throw damage("an element extends beyond its page")
             }
             return element + offset..<element + offset + byteCount
         }
 
-        /// Where an element's fields begin.
+        /// Returns the offset of an element's header in the page.
         func start(of index: Int) throws(EtcdBackupError) -> Int {
             let start = Layout.pageHeaderBytes + index * Layout.elementBytes
             guard start + Layout.elementBytes <= bytes.count else {
-                throw damage("it has room for \(index) elements, not for \(count)")
+                throw damage("the page declares \(count) elements but has space for \(index)")
             }
             return start
         }
@@ -168,26 +173,26 @@ struct BoltFile {
         let value: Range<Int>
     }
 
-    /// Reads a page, with all that belongs to it, which nothing else may have been part of.
+    /// Reads a page and its overflow pages, none of which may be free or already visited.
     private mutating func page(_ id: UInt64) throws(EtcdBackupError) -> Page {
         guard id > 1, id < pageCount else {
-            throw .damaged(offset: 0, reason: "page \(id) of \(pageCount) is referred to")
+            throw .damaged(offset: 0, reason: "invalid reference to page \(id) of \(pageCount)")
         }
         let offset = Int(id) * pageBytes
         var bytes: [UInt8] = []
         try read(offset, pageBytes, &bytes)
         guard bytes.integer(UInt64.self, at: 0) == id else {
-            throw .damaged(offset: offset, reason: "page \(id) isn't there")
+            throw .damaged(offset: offset, reason: "page \(id) has a wrong page ID")
         }
         let overflow = UInt64(bytes.integer(UInt32.self, at: 12))
         guard overflow < pageCount - id else {
-            throw .damaged(offset: offset, reason: "page \(id) reaches beyond the last one")
+            throw .damaged(offset: offset, reason: "page \(id) extends beyond the last page")
         }
         try take(id...id + overflow)
         if overflow > 0 {
             let byteCount = (Int(overflow) + 1) * pageBytes
             guard byteCount <= Self.maximumNodeBytes else {
-                throw .tooLarge(offset: offset, reason: "stand \(byteCount) bytes in one page")
+                throw .tooLarge(offset: offset, reason: "a page has \(byteCount) bytes")
             }
             try read(offset, byteCount, &bytes)
         }
@@ -200,7 +205,7 @@ struct BoltFile {
             guard taken[word] & bit == 0 else {
                 throw .damaged(
                     offset: Int(page) * pageBytes,
-                    reason: "page \(page) is used twice, or free and used")
+                    reason: "page \(page) is used twice, or is both free and in use")
             }
             taken[word] |= bit
         }
@@ -208,19 +213,21 @@ struct BoltFile {
 
     private mutating func readFreeList(_ id: UInt64) throws(EtcdBackupError) {
         let page = try page(id)
-        guard page.flags == Layout.freeListFlag else { throw page.damage("no free list is there") }
+        guard page.flags == Layout.freeListFlag else {
+            throw page.damage("expected a free list page")
+        }
         var (count, start) = (page.count, Layout.pageHeaderBytes)
         if count == Layout.countElsewhere, page.bytes.count >= start + 8 {
             count = Int(clamping: page.bytes.integer(UInt64.self, at: start))
             start += 8
         }
         guard count <= (page.bytes.count - start) / 8 else {
-            throw page.damage("the free list is cut off")
+            throw page.damage("the free list is truncated")
         }
         for index in 0..<count {
             let free = page.bytes.integer(UInt64.self, at: start + index * 8)
             guard free > 1, free < pageCount else {
-                throw page.damage("page \(free) of \(pageCount) is called free")
+                throw page.damage("the free list has invalid page \(free) of \(pageCount)")
             }
             try take(free...free)
         }
@@ -245,14 +252,14 @@ struct BoltFile {
         let page = try page(id)
         if page.isLeaf { return try visit(page, &last, body) }
         guard page.isBranch, depth < Self.maximumDepth else {
-            throw page.damage("page \(id) is no part of a tree")
+            throw page.damage("page \(id) is not a valid tree node")
         }
         for index in 0..<page.count {
             try walk(page.child(index), depth: depth + 1, &last, body)
         }
     }
 
-    /// Visits the elements of a leaf, whose keys come behind the last one.
+    /// Visits the elements of a leaf, and checks that each key sorts after `last`.
     private mutating func visit(
         _ page: Page, _ last: inout [UInt8], _ body: VisitElement
     ) throws(EtcdBackupError) {
@@ -269,7 +276,7 @@ struct BoltFile {
     }
 }
 
-/// What a meta page says.
+/// The fields of a meta page.
 private struct Meta {
     let pageBytes: Int
     let root: UInt64
@@ -277,14 +284,14 @@ private struct Meta {
     let pageCount: UInt64
     let transaction: UInt64
 
-    /// Of the two the one of the later transaction that is whole, as bbolt chooses.
+    /// Returns the valid meta page with the later transaction, as bbolt does.
     static func newest(
         byteCount: Int, _ read: BoltFile.Read
     ) throws(EtcdBackupError) -> Meta {
         var found: Meta?
         var failure: EtcdBackupError?
-        // The first one says how large pages are. If it is damaged, the second is looked for behind
-        // pages of each size.
+        // The first meta page has the page size. It may be damaged, so look for the second one at
+        // the offset of every possible page size.
         for offset in [0] + BoltFile.Layout.pageBytes {
             let end = offset + BoltFile.Layout.pageHeaderBytes + BoltFile.Layout.metaBytes
             guard end <= byteCount else { break }
@@ -295,7 +302,7 @@ private struct Meta {
                 guard offset == 0 || offset == meta.pageBytes else { continue }
                 if meta.transaction >= found?.transaction ?? 0 { found = meta }
             } catch {
-                // Only one stands at a place that is known.
+                // Only the first meta page has a known offset, so only its error is meaningful.
                 if offset == 0 { failure = error }
             }
         }
@@ -313,20 +320,20 @@ private struct Meta {
             hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3
         }
         guard hash == bytes.integer(at: start + BoltFile.Layout.metaBytes - 8) else {
-            throw .damaged(offset: offset, reason: "a meta page doesn't match its checksum")
+            throw .damaged(offset: offset, reason: "a meta page does not match its checksum")
         }
         let version = bytes.integer(UInt32.self, at: start + 4)
         guard version == BoltFile.Layout.version else { throw .unsupportedVersion(version) }
         pageBytes = Int(bytes.integer(UInt32.self, at: start + 8))
         guard BoltFile.Layout.pageBytes.contains(pageBytes) else {
-            throw .damaged(offset: offset, reason: "pages can't have \(pageBytes) bytes")
+            throw .damaged(offset: offset, reason: "invalid page size \(pageBytes)")
         }
         root = bytes.integer(at: start + 16)
         freeList = bytes.integer(at: start + 32)
         pageCount = bytes.integer(at: start + 40)
         transaction = bytes.integer(at: start + 48)
         guard pageCount > 2, pageCount <= UInt64(Int.max) >> 16 else {
-            throw .damaged(offset: offset, reason: "it has \(pageCount) pages")
+            throw .damaged(offset: offset, reason: "invalid page count \(pageCount)")
         }
     }
 }

@@ -1,59 +1,58 @@
-// EtcdBackup: what a snapshot of etcd 3.4 to 3.6 holds.
+// EtcdBackup: a reader for snapshots of etcd 3.4 to 3.6.
 //
-// `etcdctl snapshot save` writes the member's bbolt database, and the SHA-256 of it behind it. Keys,
-// leases, users and the rest each have a bucket.
+// `etcdctl snapshot save` writes the member's bbolt database, followed by its SHA-256. Keys,
+// leases, users and the other data each have a bucket.
 //
-// What it promises
-// - It only reads, through a function that its owner gives it, a page at a time; whatever the bytes are,
-//   it ends with an error that names the place, or has seen every page of the tree once.
+// Guarantees
+// - The module only reads, one page at a time, through a function that the caller supplies. For any
+//   input, it either visits every page of the tree once or throws an error with the offset.
 //
-// What it doesn't do
-// - It doesn't look at the SHA-256. Pages have no checksums of their own: without the one behind the file
-//   a flipped bit in a value goes unnoticed.
-// - It hands on users and roles as the messages that etcd keeps.
+// Limitations
+// - It does not verify the SHA-256. Pages have no checksums, so a flipped bit in a value goes
+//   unnoticed unless the caller verifies it.
+// - It returns users and roles undecoded, as the protobuf messages that etcd stores.
 
 import DurableLog
 import EtcdWire
 
-/// One thing that the backup holds.
+/// A put, deletion or lease in an etcd backup.
 public enum EtcdBackupItem {
-    /// A put of a key. Puts and deletions come in the order they were made, and what a compaction has
-    /// removed is missing.
+    /// A put of a key. Puts and deletions are visited in revision order; compacted ones are absent.
     case put(KeyValue)
     /// The deletion of a key.
     case deletion(key: ArraySlice<UInt8>)
-    /// A lease, with the whole time it was granted.
+    /// A lease with its granted TTL.
     case lease(id: Int64, seconds: Int64)
 }
 
-/// What a backup comes to, once all of it has been read.
+/// The metadata, users and roles that were collected while reading a backup.
 public struct EtcdBackupSummary: Equatable, Sendable {
     /// The newest revision.
     public internal(set) var revision: Int64 = 1
     /// The hash that `etcdctl snapshot status` shows.
     public internal(set) var hash: UInt32 = 0
-    /// Users in it, each an `authpb.User`.
+    /// The users, each an encoded `authpb.User`.
     public internal(set) var users: [[UInt8]] = []
-    /// Roles in it, each an `authpb.Role`.
+    /// The roles, each an encoded `authpb.Role`.
     public internal(set) var roles: [[UInt8]] = []
-    /// Whether clients had to say who they are.
+    /// Whether authentication was enabled.
     public internal(set) var isAuthEnabled = false
 }
 
-/// The reader of a backup.
+/// Reads the files that `etcdctl snapshot save` writes.
 public enum EtcdBackup {
-    /// Whether these first bytes of a file look like one of etcd's.
+    /// Returns whether the first bytes of a file contain bbolt's magic number.
     public static func isLikely(_ start: some Collection<UInt8>) -> Bool {
         let magic = start.dropFirst(BoltFile.Layout.pageHeaderBytes).prefix(4)
         return magic.reversed().reduce(0) { $0 << 8 | UInt32($1) } == BoltFile.Layout.magic
     }
 
-    /// Reads all of a backup.
+    /// Reads a whole backup.
     ///
     /// - Parameters:
-    ///   - byteCount: its size, without a SHA-256 behind it.
-    ///   - read: puts bytes of the file into a buffer, which has exactly that size then.
-    ///   - take: gets what is in it; slices are good for the call.
+    ///   - byteCount: The size of the file without its trailing SHA-256.
+    ///   - read: Reads a byte range of the file into a buffer, and resizes the buffer to match.
+    ///   - take: Receives each item. Its slices are valid only during the call.
     public static func visit(
         byteCount: Int,
         read: @escaping (Int, Int, inout [UInt8]) throws(EtcdBackupError) -> Void,
@@ -100,7 +99,7 @@ public enum EtcdBackup {
 
     private static let compactions = ["scheduledCompactRev", "finishedCompactRev"]
 
-    /// `leasepb.Lease`: id, granted seconds, seconds that were left at a checkpoint.
+    /// Decodes a `leasepb.Lease`: ID, granted TTL, and remaining TTL at the last checkpoint.
     private static func lease(
         _ value: ArraySlice<UInt8>, _ offset: Int
     ) throws(EtcdBackupError) -> EtcdBackupItem {
@@ -115,14 +114,14 @@ public enum EtcdBackup {
                 }
             }
         } catch {
-            throw .damaged(offset: offset, reason: "a lease is unreadable")
+            throw .damaged(offset: offset, reason: "a lease cannot be decoded")
         }
         return .lease(id: id, seconds: seconds)
     }
 }
 
-/// The name of a change: its revision u64, "_", its place in the revision u64, both big-endian, and for a
-/// deletion "t".
+/// A key of etcd's `key` bucket: revision u64, "_", sub-revision u64 (both big-endian), and a
+/// trailing "t" for a deletion.
 private struct Change {
     private static let byteCount = 17
     private static let deletionMark = UInt8(ascii: "t")
@@ -134,12 +133,12 @@ private struct Change {
         let number = name.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
         isDeletion = name.count == Self.byteCount + 1 && name.last == Self.deletionMark
         guard isDeletion || name.count == Self.byteCount, let revision = Int64(exactly: number)
-        else { throw .damaged(offset: offset, reason: "a revision is unreadable") }
+        else { throw .damaged(offset: offset, reason: "a revision cannot be decoded") }
         self.revision = revision
     }
 
-    /// The change itself, an `mvccpb.KeyValue`; nil for the empty one by which `etcdutl` raises the
-    /// revision of what it restores.
+    /// Decodes the change's `mvccpb.KeyValue`. Returns nil for the empty value that `etcdutl`
+    /// writes to bump the revision during a restore.
     func item(
         _ value: ArraySlice<UInt8>, _ offset: Int
     ) throws(EtcdBackupError) -> EtcdBackupItem? {
@@ -159,13 +158,13 @@ private struct Change {
                 }
             }
         } catch {
-            throw .damaged(offset: offset, reason: "revision \(revision) is unreadable")
+            throw .damaged(offset: offset, reason: "revision \(revision) cannot be decoded")
         }
         if isDeletion { return .deletion(key: pair.key) }
         guard pair.numbers.modRevision == revision else {
             throw .damaged(
                 offset: offset,
-                reason: "revision \(revision) says that it is \(pair.numbers.modRevision)")
+                reason: "revision \(revision) has mod revision \(pair.numbers.modRevision)")
         }
         return .put(pair)
     }

@@ -1,29 +1,30 @@
-/// Why a file is no backup of etcd that can be relied on.
+/// The reason that a file cannot be read as an etcd backup.
 public enum EtcdBackupError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// It doesn't begin as a bbolt file does.
+    /// The file is not a bbolt database of etcd.
     case foreign
-    /// Its format has another version than 2.
+    /// The bbolt format version is not 2.
     case unsupportedVersion(UInt32)
-    /// It has fewer bytes than it says.
+    /// The file is shorter than its meta page declares.
     case truncated(byteCount: Int, expected: Int)
-    /// Something in it contradicts the format: where, and what.
+    /// The data at this offset violates the format.
     case damaged(offset: Int, reason: String)
-    /// It is larger than what is taken over.
+    /// The data at this offset exceeds an import limit.
     case tooLarge(offset: Int, reason: String)
-    /// It couldn't be read, for a reason of the system's.
+    /// Reading the file failed with a system error.
     case unreadable(String)
 
-    /// What is wrong, to be put behind the file's name.
+    /// The error text, worded to follow the file name.
     public var description: String {
         switch self {
-        case .foreign: "is no database of etcd"
+        case .foreign: "is not an etcd database"
         case .unsupportedVersion(let version):
-            "has version \(version) of bbolt's format, this program reads 2"
+            "has bbolt format version \(version), but only version 2 is supported"
         case .truncated(let byteCount, let expected):
-            "is cut short: it has \(byteCount) bytes of \(expected)"
+            "is truncated: it has \(byteCount) of \(expected) bytes"
         case .damaged(let offset, let reason): "is damaged at byte \(offset): \(reason)"
-        case .tooLarge(let offset, let reason): "can't be taken over: at byte \(offset) \(reason)"
-        case .unreadable(let reason): "can't be read: \(reason)"
+        case .tooLarge(let offset, let reason):
+            "is too large to import: at byte \(offset), \(reason)"
+        case .unreadable(let reason): "cannot be read: \(reason)"
         }
     }
 }

@@ -1,33 +1,35 @@
-//  EtcdJSON: etcd's messages between the protobuf encoding and JSON, for the gateway.
+// EtcdJSON: transcodes etcd's messages between protobuf and JSON, for the gateway.
 //
-//  What it promises
-//  - One table of fields, made from the `.proto` files, says what each message is like. There are no
-//    message types: bytes become text and text becomes bytes, in one pass each.
-//  - JSON is written as etcd's gateway writes it: the `.proto` files' names, 64-bit numbers as
-//    strings, enumerations by name, bytes in base64, and nothing that is zero or empty.
-//  - It reads what any version of etcd's gateway does, but refuses members that it doesn't know, and
-//    says where the fault is. A message without fields ignores them.
+// Guarantees
+// - One field table, generated from the `.proto` files, describes every message. There are no
+//   message types: each direction is a single pass over the input.
+// - The JSON output matches etcd's gateway: field names from the `.proto` files, 64-bit integers as
+//   strings, enums by name, bytes in base64, and no zero or empty fields.
+// - The reader accepts the input of every version of etcd's gateway, but rejects unknown properties
+//   and reports the position of an error. A message without fields ignores unknown properties.
 //
-//  Caveats
-//  - To write JSON, it wants the fields in the order of their numbers, as encoders write them. So a
-//    range that is larger than memory allows can be passed on while it is read.
-//  - Fields without a place in the table are left out.
+// Caveats
+// - Writing JSON requires fields in field number order, as encoders write them. This allows
+//   streaming a range that is too large to hold in memory.
+// - Fields that are not in the table are omitted.
 import EtcdWire
 import JSONCoding
 
-/// Bounds on messages.
+/// Nesting limits for transcoded messages.
 package enum EtcdJSON {
-    /// Messages within each other. Only transactions nest, and each takes two: itself and the operation
-    /// that holds it. Around and inside the innermost one are a few more.
+    /// The maximum nesting of messages. Only transactions are recursive, and each takes two levels:
+    /// itself and the operation that contains it. A few more levels surround the innermost one.
     static let maxMessageDepth = 2 * TxnRequest.maximumNestingDepth + 4
-    /// Objects and arrays within each other: a list of operations lies between those two.
+    /// The maximum nesting of objects and arrays. The list of operations adds a third level for
+    /// each transaction.
     static let maxJSONDepth = 3 * TxnRequest.maximumNestingDepth + 4
 }
 
 extension MessageName {
     /// Appends the message as JSON.
     ///
-    /// - Throws: if the bytes aren't the message; what was appended by then is of no use.
+    /// - Throws: If the bytes are not a valid encoding of the message. The caller must then discard
+    ///   the appended output.
     package func appendJSON(
         _ message: ArraySlice<UInt8>, to out: inout [UInt8]
     ) throws(WireError) {
@@ -36,9 +38,9 @@ extension MessageName {
         writer.end(to: &out)
     }
 
-    /// The messages that a text holds, one behind the other; there may be none.
+    /// Parses zero or more consecutive JSON messages and returns their protobuf encodings.
     ///
-    /// - Throws: if the text is anything else, or holds more than `maxCount`.
+    /// - Throws: If the text is invalid or has more than `maxCount` messages.
     package func messages(
         inJSON text: [UInt8], maxCount: Int
     ) throws(JSONReader.Fault) -> [[UInt8]] {
@@ -48,8 +50,8 @@ extension MessageName {
             guard messages.count < maxCount else {
                 throw reader.fault(
                     maxCount == 1
-                        ? "one message belongs here, and more follows"
-                        : "there may be \(maxCount) messages here, and more follow")
+                        ? "expected only one message"
+                        : "expected at most \(maxCount) messages")
             }
             var message: [UInt8] = []
             if try !reader.skipNull() { try read(from: &reader, to: &message) }

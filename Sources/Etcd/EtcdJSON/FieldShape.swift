@@ -2,9 +2,9 @@ import EtcdWire
 
 /// A message as the `.proto` files describe it.
 package struct MessageShape: Sendable {
-    /// With its package, as errors name it.
+    /// The message name including its package, for error messages.
     package let name: String
-    /// In the order of their numbers.
+    /// The fields in field number order.
     package let fields: [FieldShape]
 
     init(_ name: String, _ fields: [FieldShape]) {
@@ -12,28 +12,28 @@ package struct MessageShape: Sendable {
         self.fields = fields
     }
 
-    /// Where the field stands in `fields` that JSON calls so: `range_end`, or `rangeEnd`.
+    /// Returns the index in `fields` for a JSON property name such as `range_end` or `rangeEnd`.
     func index(named name: [UInt8]) -> Int? { fields.firstIndex { $0.isNamed(name) } }
 }
 
-/// One field of a message. An object, since it is looked at for each value that is written: to copy a
-/// structure of texts and lists would count a reference for each of them.
+/// One field of a message. It is a class because it is accessed for every written value, and
+/// copying a struct would retain each of its strings and arrays.
 package final class FieldShape: Sendable {
-    /// What it holds.
+    /// The type of a field's value.
     package enum Kind: Sendable {
         case bytes, string, bool, int64, uint64, uint32
-        /// The names of the numbers from 0 on.
+        /// An enum with its case names, indexed by number.
         case enumeration([String])
         case message(MessageName)
     }
 
-    /// How many of it there are.
+    /// The cardinality of a field.
     package enum Rule: Sendable {
         case single
         case list
-        /// It counts even when it is zero or empty.
+        /// The field is encoded even if it is zero or empty.
         case optional
-        /// At most one of the message's choices is there, and then it counts even when it is empty.
+        /// A field of a oneof. At most one is set, and it is encoded even if it is empty.
         case choice
     }
 
@@ -41,7 +41,7 @@ package final class FieldShape: Sendable {
     package let name: String
     package let kind: Kind
     package let rule: Rule
-    /// The name in quotation marks, with a colon.
+    /// The quoted name followed by a colon.
     let label: [UInt8]
 
     init(_ number: UInt32, _ name: String, _ kind: Kind, _ rule: Rule = .single) {
@@ -52,8 +52,7 @@ package final class FieldShape: Sendable {
         label = Array("\"\(name)\":".utf8)
     }
 
-    /// Whether that is its name, or the one that JSON makes of it: without underscores, and with a
-    /// capital behind each.
+    /// Returns whether `other` is the field's name, in snake case or in lower camel case.
     func isNamed(_ other: [UInt8]) -> Bool {
         if name.utf8.elementsEqual(other) { return true }
         var rest = other[...]
@@ -72,12 +71,12 @@ package final class FieldShape: Sendable {
 }
 
 extension MessageName {
-    /// Its fields.
+    /// The description of this message's fields.
     package var shape: MessageShape { MessageShape.all[rawValue] }
 }
 
 extension RPCMethod {
-    /// What the method takes and what it answers; nil where the API's `.proto` files don't have it.
+    /// The method's request and response messages, or nil if the `.proto` files do not define it.
     package var messageNames: (request: MessageName, response: MessageName)? {
         Self.messages[path]
     }

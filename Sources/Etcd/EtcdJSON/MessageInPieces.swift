@@ -1,24 +1,24 @@
 import EtcdWire
 
-/// Writes a message as JSON whose bytes come in pieces of any size. It descends into nested
-/// messages, so it never buffers more than one key or value.
+/// Transcodes a message to JSON while its bytes arrive in pieces of any size. It descends into
+/// nested messages, so it never buffers more than one key or value.
 package struct MessageInPieces {
-    /// The messages that have begun, the outermost first, with the bytes that each still lacks
-    /// apart from those of the next.
+    /// The open messages, outermost first. `remaining` excludes the bytes of the next open message.
     private var open: [(writer: MessageWriter, remaining: Int)]
-    /// The beginning of a field that isn't there as a whole.
+    /// The buffered start of an incomplete field.
     private var rest: [UInt8] = []
 
-    /// A message of which nothing has come.
+    /// Creates a transcoder at the start of a message.
     package init(_ name: MessageName) {
         open = [(MessageWriter(name, depth: EtcdJSON.maxMessageDepth), .max)]
     }
 
-    /// Appends the JSON for what is whole with this piece.
+    /// Appends the JSON for the fields that this piece completes.
     package mutating func append(_ piece: [UInt8], to out: inout [UInt8]) throws(WireError) {
         rest.append(contentsOf: piece)
         let written = try write(rest[...], to: &out)
-        // A copy, so that a call which waits for its client does not keep a large value's capacity.
+        // Copy the remainder, so that a response which waits for its client does not retain the
+        // capacity of a large value.
         if written > 0 { rest = Array(rest[written...]) }
     }
 
@@ -28,7 +28,7 @@ package struct MessageInPieces {
         open[0].writer.end(to: &out)
     }
 
-    /// Returns how many bytes it has consumed.
+    /// Transcodes the complete fields and returns the number of bytes consumed.
     private mutating func write(
         _ all: ArraySlice<UInt8>, to out: inout [UInt8]
     ) throws(WireError) -> Int {

@@ -2,28 +2,28 @@ import EtcdWire
 import JSONCoding
 
 extension MessageName {
-    /// Reads an object and appends the message that it stands for.
+    /// Reads a JSON object and appends its protobuf encoding.
     func read(
         from reader: inout JSONReader, to out: inout [UInt8]
     ) throws(JSONReader.Fault) {
         let shape = shape
-        /// Bits of the fields that came.
+        /// A bit for each field that has been read.
         var seen: UInt64 = 0
         var choice: String?
         try reader.readObject { reader, name throws(JSONReader.Fault) in
             guard let place = shape.index(named: name) else {
-                // Some clients cannot encode an empty object and add a filler field. Numbers from 1,000
-                // on are Martlet's additions to a message that is empty in etcd.
+                // Some clients cannot encode an empty object and add a filler field. Numbers from
+                // 1,000 on are Martlet's additions to a message that is empty in etcd.
                 if shape.fields.allSatisfy({ $0.number >= 1_000 }) { return try reader.skipValue() }
                 throw reader.fault("\(shape.name) has no such field")
             }
             let field = shape.fields[place]
             if try reader.skipNull() { return }
-            // Which of two values is meant can't be told.
-            guard seen & 1 << place == 0 else { throw reader.fault("the field comes twice") }
+            // A repeated property is ambiguous, so reject it.
+            guard seen & 1 << place == 0 else { throw reader.fault("the field occurs twice") }
             seen |= 1 << place
             if field.rule == .choice {
-                if let choice { throw reader.fault("\(choice) is there already, and excludes it") }
+                if let choice { throw reader.fault("the field cannot be combined with \(choice)") }
                 choice = field.name
             }
             guard field.rule == .list else { return try field.read(from: &reader, to: &out) }
@@ -48,7 +48,7 @@ extension FieldShape {
         case .bytes:
             let start = try reader.startOfValue()
             guard let bytes = Base64.decode(try reader.readString()) else {
-                throw reader.fault("this isn't base64", at: start)
+                throw reader.fault("the value is not valid base64", at: start)
             }
             append(bytes, to: &out)
         case .bool: append(try reader.readBool() ? 1 : 0, to: &out)
@@ -71,13 +71,13 @@ extension FieldShape {
 }
 
 extension JSONReader {
-    /// Where the next value begins.
+    /// Returns the offset of the next value.
     fileprivate mutating func startOfValue() throws(Fault) -> Int {
         _ = try kind()
         return offset
     }
 
-    /// An integer, as a number or as a string that holds one.
+    /// Reads an integer from a JSON number or from a string that contains one.
     fileprivate mutating func readInteger<Value: FixedWidthInteger>(
         _ type: Value.Type
     ) throws(Fault) -> Value {
@@ -85,13 +85,13 @@ extension JSONReader {
         let isString = try kind() == .string
         let number = DecimalNumber(isString ? try readString()[...] : try readNumber())
         guard let value = number?.integer(type) else {
-            throw fault("this isn't a whole number from \(Value.min) to \(Value.max)", at: start)
+            throw fault("expected an integer from \(Value.min) to \(Value.max)", at: start)
         }
         return value
     }
 
-    /// A value of an enumeration, by its name or as a number. Numbers without a name pass: whoever gets
-    /// the message says what it thinks of them.
+    /// Reads an enum value by name or number. Unknown numbers are accepted; the request handler
+    /// validates them.
     fileprivate mutating func readEnumeration(_ names: [String]) throws(Fault) -> UInt64 {
         guard try kind() == .string else {
             return UInt64(bitPattern: Int64(try readInteger(Int32.self)))
@@ -99,7 +99,7 @@ extension JSONReader {
         let start = offset
         let name = try readString()
         guard let number = names.firstIndex(where: { $0.utf8.elementsEqual(name) }) else {
-            throw fault("this is none of \(names.joined(separator: ", "))", at: start)
+            throw fault("expected one of \(names.joined(separator: ", "))", at: start)
         }
         return UInt64(number)
     }

@@ -1,12 +1,12 @@
 import EtcdWire
 import JSONCoding
 
-/// Writes one message as a JSON object while its fields come.
+/// Writes one message as a JSON object, field by field.
 struct MessageWriter {
     private let fields: [FieldShape]
-    /// How many messages may stand within each other from this one on.
+    /// The remaining nesting depth, including this message.
     private let depth: Int
-    /// The last member written, as a place in `fields`; nil before the first.
+    /// The index in `fields` of the last field written, or nil before the first.
     private var last: Int?
     private var hasChoice = false
 
@@ -15,7 +15,7 @@ struct MessageWriter {
         self.depth = depth
     }
 
-    /// Writes whole fields, which follow those that came before.
+    /// Writes the next fields of the message, which must be complete.
     mutating func append(_ bytes: ArraySlice<UInt8>, to out: inout [UInt8]) throws(WireError) {
         guard depth > 0 else { throw .nestedTooDeeply }
         var reader = WireReader(bytes)
@@ -32,7 +32,7 @@ struct MessageWriter {
                     try append(try reader.readUInt64(tag), at: place, to: &out)
                     continue
                 }
-                // Numbers of a list may share a field.
+                // A repeated numeric field may be packed.
                 var packed = WireReader(try reader.readBytes(tag))
                 while !packed.isAtEnd { try append(try packed.varint(), at: place, to: &out) }
             }
@@ -61,7 +61,7 @@ struct MessageWriter {
         if let last, fields[last].rule == .list { out.append(UInt8(ascii: "]")) }
     }
 
-    /// Where the field of this number stands; nil if it isn't in the table.
+    /// Returns the index of the field with this number, or nil if the table does not have it.
     private func place(of number: UInt32) throws(WireError) -> Int? {
         var place = last ?? 0
         while place < fields.count, fields[place].number < number { place += 1 }
@@ -72,7 +72,7 @@ struct MessageWriter {
         return nil
     }
 
-    /// Writes what stands in front of a value.
+    /// Writes the separator and property name that precede a value.
     private mutating func begin(_ place: Int, to out: inout [UInt8]) throws(WireError) {
         let field = fields[place]
         guard place != last else {
@@ -91,7 +91,7 @@ struct MessageWriter {
         last = place
     }
 
-    /// Passes over an empty value, unless it would take back one that was written.
+    /// Omits an empty value. Throws if it would override a value that was already written.
     private func leaveOut(_ place: Int) throws(WireError) {
         if place == last { throw .outOfOrder(fieldNumber: fields[place].number) }
     }
@@ -111,7 +111,7 @@ struct MessageWriter {
         guard !value.isEmpty || field.rule != .single else { return try leaveOut(place) }
         try begin(place, to: &out)
         if case .string = field.kind {
-            // What isn't UTF-8 is mended: the JSON has to be.
+            // JSON must be valid UTF-8, so replace invalid sequences.
             JSON.appendQuoted(String(decoding: value, as: UTF8.self).utf8, to: &out)
         } else {
             out.append(UInt8(ascii: "\""))
@@ -128,7 +128,7 @@ struct MessageWriter {
         try begin(place, to: &out)
         switch field.kind {
         case .bool: out.append(contentsOf: (value == 0 ? "false" : "true").utf8)
-        // Programs that read numbers as floating-point ones would round these.
+        // Quote 64-bit integers, because parsers that use floating point would round them.
         case .int64: out.append(contentsOf: "\"\(Int64(bitPattern: value))\"".utf8)
         case .uint64: out.append(contentsOf: "\"\(value)\"".utf8)
         case .uint32: out.append(contentsOf: "\(UInt32(truncatingIfNeeded: value))".utf8)
@@ -136,7 +136,7 @@ struct MessageWriter {
             let number = Int32(truncatingIfNeeded: value)
             let isNamed = names.indices.contains(Int(number))
             out.append(contentsOf: (isNamed ? "\"\(names[Int(number)])\"" : "\(number)").utf8)
-        case .bytes, .string, .message: preconditionFailure("these are no numbers")
+        case .bytes, .string, .message: preconditionFailure("the field is not numeric")
         }
     }
 }

@@ -1,7 +1,6 @@
-// EtcdMessages: etcd's messages as protoc-gen-swift makes them of `proto/`.
+// EtcdMessages: etcd's message types, generated from `proto/` by protoc-gen-swift.
 //
-// The client, the load generator, the simulator's oracle and the tests use them: complete and
-// convenient. The server doesn't, and must not: each field is copied out of the message, and
-// swift-protobuf brings all of Foundation into the process, which is a third of what a member at
-// rest needs. What the server reads and writes is in EtcdWire, and the tests hold the two against
-// each other byte for byte.
+// The client, the load generator, the simulator's oracle and the tests use these types, because
+// they are complete and convenient. The server must not: they copy every field out of the message,
+// and swift-protobuf loads all of Foundation, which is a third of an idle member's memory. The
+// server uses EtcdWire instead, and the tests compare the two byte for byte.

@@ -1,17 +1,17 @@
-/// `v3lockpb.LockRequest` and `v3electionpb.CampaignRequest`, read in place. `UnlockRequest` and
-/// `LeaderRequest` are the same with the first field alone.
+/// A `v3lockpb.LockRequest` or `v3electionpb.CampaignRequest`, read in place. `UnlockRequest` and
+/// `LeaderRequest` have the same first field and no others.
 public struct QueueRequest: Equatable, Sendable {
-    /// The queue's name; for `UnlockRequest` the key that holds the lock.
+    /// The name of the lock or election; in an `UnlockRequest`, the key that holds the lock.
     public var name: ArraySlice<UInt8> = []
-    /// The lease that the place in the queue lives with; 0: one of the server's own.
+    /// The lease to attach the waiter's key to. With 0, the server grants its own lease.
     public var lease: Int64 = 0
-    /// What a candidate says of itself.
+    /// The value that a candidate proclaims when it is elected.
     public var value: ArraySlice<UInt8> = []
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -25,21 +25,21 @@ public struct QueueRequest: Equatable, Sendable {
     }
 }
 
-/// `v3electionpb.LeaderKey`, read in place: proof of having been elected.
+/// `v3electionpb.LeaderKey`, read in place: the proof of leadership in an election.
 public struct LeaderKey: Equatable, Sendable {
-    /// The election.
+    /// The name of the election.
     public var name: ArraySlice<UInt8> = []
     /// The leader's key.
     public var key: ArraySlice<UInt8> = []
-    /// Its create revision.
+    /// The create revision of the leader's key.
     public var revision: Int64 = 0
-    /// The lease that it lives with.
+    /// The lease that the leader's key is attached to.
     public var lease: Int64 = 0
 
-    /// A key of nobody yet.
+    /// Creates an empty leader key.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -53,7 +53,7 @@ public struct LeaderKey: Equatable, Sendable {
         }
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendBytes(1, name, to: &out)
         WireWriter.appendBytes(2, key, to: &out)
@@ -64,12 +64,12 @@ public struct LeaderKey: Equatable, Sendable {
 
 /// `v3electionpb.ProclaimRequest`, read in place. `ResignRequest` is the same without a value.
 public struct LeadershipRequest: Equatable, Sendable {
-    /// Who leads; nil if the caller doesn't say.
+    /// The leader's key, or nil if the request omits it.
     public var leader: LeaderKey?
-    /// What the leader says of itself from now on.
+    /// The new value that the leader proclaims.
     public var value: ArraySlice<UInt8> = []
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {

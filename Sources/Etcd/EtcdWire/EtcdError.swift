@@ -1,12 +1,12 @@
-/// A failed call as clients know it: the gRPC code and the exact text, which client libraries
-/// match literally to tell one error from another.
+/// An RPC error as clients receive it: a gRPC code and a message. Client libraries match the
+/// message literally to distinguish errors.
 public struct EtcdError: Error, Equatable, Sendable {
     /// The gRPC status code.
     public let code: GRPCStatusCode
     /// The gRPC status message.
     public let message: String
 
-    /// An error with a text of its own, for what the table does not have.
+    /// Creates an error that is not among the predefined ones.
     public init(code: GRPCStatusCode, message: String) {
         self.code = code
         self.message = message
@@ -16,11 +16,12 @@ public struct EtcdError: Error, Equatable, Sendable {
 // MARK: InvalidArgument
 
 extension EtcdError {
-    /// A request names no key.
+    /// The request has an empty key.
     public static let emptyKey = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: key is not provided")
-    /// A put that keeps value or lease found no key; also an empty transaction operation.
+    /// A put with `ignore_value` or `ignore_lease` found no key, or a transaction operation is
+    /// empty.
     public static let keyNotFound = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: key not found")
@@ -32,7 +33,7 @@ extension EtcdError {
     public static let leaseProvided = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: lease is provided")
-    /// A transaction list is longer than allowed.
+    /// A transaction has more comparisons or operations than the limit.
     public static let tooManyOperations = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: too many operations in txn request")
@@ -44,7 +45,7 @@ extension EtcdError {
     public static let invalidSortOption = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: invalid sort option")
-    /// A member URL cannot be used.
+    /// A member URL is invalid.
     public static let invalidMemberURLs = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: given member URLs are invalid")
@@ -52,15 +53,15 @@ extension EtcdError {
     public static let requestTooLarge = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: request is too large")
-    /// A user needs a name.
+    /// The user name is empty.
     public static let userNameEmpty = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: user name is empty")
-    /// A role needs a name.
+    /// The role name is empty.
     public static let roleNameEmpty = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: role name is empty")
-    /// Wrong name or wrong password; which of them is not told.
+    /// The user name or the password is wrong; the error does not reveal which.
     public static let authenticationFailed = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: authentication failed, invalid user ID or password")
@@ -68,11 +69,11 @@ extension EtcdError {
     public static let permissionNotGiven = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: permission not given")
-    /// The change would lock everybody out.
+    /// The change would remove root access while authentication is enabled.
     public static let invalidAuthManagement = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: invalid auth management")
-    /// The request was made under rules that have changed since; repeat it.
+    /// Users or roles have changed since the request was authenticated. The client should retry.
     public static let authRevisionOld = EtcdError(
         code: .invalidArgument,
         message: "etcdserver: revision of auth store is old")
@@ -81,7 +82,7 @@ extension EtcdError {
 // MARK: OutOfRange
 
 extension EtcdError {
-    /// The revision is gone.
+    /// The revision has been compacted.
     public static let compacted = EtcdError(
         code: .outOfRange,
         message: "etcdserver: mvcc: required revision has been compacted")
@@ -102,7 +103,7 @@ extension EtcdError {
     public static let noSpace = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: mvcc: database space exceeded")
-    /// Too many requests wait to be applied.
+    /// Too many requests are waiting to be applied.
     public static let tooManyRequests = EtcdError(
         code: .resourceExhausted,
         message: "etcdserver: too many requests")
@@ -124,7 +125,7 @@ extension EtcdError {
 // MARK: FailedPrecondition
 
 extension EtcdError {
-    /// The wished lease id is in use.
+    /// The requested lease ID is in use.
     public static let leaseExists = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: lease already exists")
@@ -132,31 +133,31 @@ extension EtcdError {
     public static let peerURLsExist = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: Peer URLs already exists")
-    /// The change would cost the quorum.
+    /// The membership change would leave the cluster without a quorum.
     public static let notEnoughStartedMembers = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: re-configuration failed due to not enough started members")
-    /// The member is a voter already.
+    /// The member is already a voter.
     public static let memberNotLearner = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: can only promote a learner member")
-    /// The learner is too far behind.
+    /// The learner lags too far behind the leader.
     public static let learnerNotReady = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: can only promote a learner member which is in sync with leader")
-    /// One learner at a time.
+    /// The cluster already has the maximum number of learners.
     public static let tooManyLearners = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: too many learner members in cluster")
-    /// Authentication needs the user root.
+    /// Authentication cannot be enabled without the user root.
     public static let rootUserNotExist = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: root user does not exist")
-    /// The user root needs the role root.
+    /// Authentication cannot be enabled until the user root has the role root.
     public static let rootRoleNotGranted = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: root user does not have root role")
-    /// The user exists.
+    /// The user already exists.
     public static let userExists = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: user name already exists")
@@ -164,7 +165,7 @@ extension EtcdError {
     public static let userNotFound = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: user name not found")
-    /// The role exists.
+    /// The role already exists.
     public static let roleExists = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: role name already exists")
@@ -180,19 +181,19 @@ extension EtcdError {
     public static let permissionNotGranted = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: permission is not granted to the role")
-    /// Authentication is off.
+    /// Authentication is disabled.
     public static let authNotEnabled = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: authentication is not enabled")
-    /// Only the leader can do this.
+    /// Only the leader can serve the request.
     public static let notLeader = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: not leader")
-    /// The cluster version does not support this yet.
+    /// The request needs a higher cluster version.
     public static let notCapable = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: not capable")
-    /// The chosen next leader cannot be one.
+    /// The target of a leadership transfer cannot become the leader.
     public static let badLeaderTransferee = EtcdError(
         code: .failedPrecondition,
         message: "etcdserver: bad leader transferee")
@@ -206,7 +207,7 @@ extension EtcdError {
 // MARK: PermissionDenied
 
 extension EtcdError {
-    /// The user may not do this.
+    /// The user lacks a permission that the request needs.
     public static let permissionDenied = EtcdError(
         code: .permissionDenied,
         message: "etcdserver: permission denied")
@@ -215,7 +216,7 @@ extension EtcdError {
 // MARK: Unauthenticated
 
 extension EtcdError {
-    /// The token is unknown or has run out.
+    /// The token is unknown or has expired.
     public static let invalidAuthToken = EtcdError(
         code: .unauthenticated,
         message: "etcdserver: invalid auth token")
@@ -232,19 +233,19 @@ extension EtcdError {
         message: "etcdserver: leader changed")
     /// The server is stopping.
     public static let stopped = EtcdError(code: .unavailable, message: "etcdserver: server stopped")
-    /// The request was not decided in time; its outcome is unknown.
+    /// The request timed out; its outcome is unknown.
     public static let timeout = EtcdError(
         code: .unavailable,
         message: "etcdserver: request timed out")
-    /// As `timeout`, and the leader had just failed.
+    /// The request timed out shortly after the leader failed; its outcome is unknown.
     public static let timeoutDueToLeaderFailure = EtcdError(
         code: .unavailable,
         message: "etcdserver: request timed out, possibly due to previous leader failure")
-    /// As `timeout`, and the connection to the leader was lost.
+    /// The request timed out after the connection to the leader was lost; its outcome is unknown.
     public static let timeoutDueToConnectionLost = EtcdError(
         code: .unavailable,
         message: "etcdserver: request timed out, possibly due to connection lost")
-    /// The cluster is not fit for this change.
+    /// The cluster is not healthy enough for the membership change.
     public static let unhealthyCluster = EtcdError(
         code: .unavailable,
         message: "etcdserver: unhealthy cluster")
@@ -253,21 +254,21 @@ extension EtcdError {
 // MARK: DataLoss
 
 extension EtcdError {
-    /// Members disagree about the data.
+    /// The members' states differ, and the corruption alarm is raised.
     public static let corrupt = EtcdError(code: .dataLoss, message: "etcdserver: corrupt cluster")
 }
 
 // MARK: DeadlineExceeded
 
 extension EtcdError {
-    /// The caller's deadline passed.
+    /// The client's deadline has expired.
     public static let deadlineExceeded = EtcdError(
         code: .deadlineExceeded,
         message: "etcdserver: context deadline exceeded")
 }
 
 extension EtcdError {
-    /// A message that is no valid protobuf, as a gRPC server reports it.
+    /// Returns the error that a gRPC server reports for invalid protobuf.
     public static func malformed(_ error: WireError) -> EtcdError {
         EtcdError(code: .internal, message: "grpc: error unmarshalling request: \(error)")
     }

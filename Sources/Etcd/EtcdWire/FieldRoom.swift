@@ -1,13 +1,15 @@
 import ByteCoding
 
-/// Writes fields into room at the end of an array that was measured before. One check of the array
-/// for a whole message: each `append` checks it anew, and a key-value of 256 bytes took 1,030
-/// instructions by sixteen of them, 600 in one piece. Fields are numbered up to 15.
+/// Writes fields of a precomputed total size into the spare capacity of an array.
+///
+/// Each `Array.append` checks uniqueness and capacity; this type checks them once per message. A
+/// key-value of 256 bytes took 1,030 instructions with sixteen appends, and takes 600 this way.
+/// Field numbers must not exceed 15.
 struct FieldRoom {
     private let room: UnsafeMutableRawBufferPointer
     private var end = 0
 
-    /// Appends what `write` writes; it writes `byteCount` bytes exactly.
+    /// Appends the output of `write`, which must be exactly `byteCount` bytes.
     @inline(__always)
     static func append(
         byteCount: Int, to out: inout [UInt8], _ write: (inout FieldRoom) -> Void
@@ -23,13 +25,13 @@ struct FieldRoom {
 
     @inline(__always)
     private mutating func write(byte: UInt8) {
-        precondition(end < room.count, "the message was measured wrong")
+        precondition(end < room.count, "the message exceeds its computed size")
         room[end] = byte
         end += 1
     }
 
-    /// Byte by byte: to measure the number first, so that `WireWriter.store` could write it, took 100
-    /// instructions more an answer.
+    /// Writes a varint byte by byte. Computing its size first in order to use `WireWriter.store`
+    /// took 100 more instructions per response.
     @inline(__always)
     private mutating func write(varint value: UInt64) {
         if value < 0x80 {
@@ -52,11 +54,11 @@ struct FieldRoom {
         write(byte: UInt8(truncatingIfNeeded: rest))
     }
 
-    /// The first eight bytes of a longer varint at once. The ids in a header are such numbers, and byte
-    /// by byte they take half of what the header does.
+    /// Writes the first eight bytes of a longer varint in one store. The IDs in a header are this
+    /// long, and writing them byte by byte takes half of the header's time.
     private mutating func writeLow56(of value: UInt64) {
-        precondition(room.count - end >= 8, "the message was measured wrong")
-        // Halves move apart until each seven bits stand at the low end of a byte of their own.
+        precondition(room.count - end >= 8, "the message exceeds its computed size")
+        // Split into halves repeatedly, until each group of seven bits is in its own byte.
         var spread = value & 0x00ff_ffff_ffff_ffff
         spread = spread & 0x0fff_ffff | (spread & ~0x0fff_ffff) << 4
         spread = spread & 0x0000_3fff_0000_3fff | (spread & 0x0fff_c000_0fff_c000) << 2
@@ -66,33 +68,34 @@ struct FieldRoom {
         end += 8
     }
 
-    /// An integer unless it is zero.
+    /// Writes a uint64 field unless it is zero.
     mutating func write(_ field: UInt8, _ value: UInt64) {
         guard value != 0 else { return }
         write(byte: field << 3 | WireType.varint.rawValue)
         write(varint: value)
     }
 
-    /// Negative values take ten bytes.
+    /// Writes an int64 field unless it is zero. Negative values take ten bytes.
     mutating func write(_ field: UInt8, _ value: Int64) { write(field, UInt64(bitPattern: value)) }
 
-    /// Tag and length of a nested message.
+    /// Writes the tag and length of a nested message.
     mutating func writeHead(_ field: UInt8, size: Int) {
         write(byte: field << 3 | WireType.lengthDelimited.rawValue)
         write(varint: UInt64(size))
     }
 
-    /// Bytes unless there are none.
+    /// Writes a bytes field unless it is empty.
     mutating func write(_ field: UInt8, _ bytes: UnsafeRawBufferPointer) {
         guard !bytes.isEmpty else { return }
         writeHead(field, size: bytes.count)
         write(encoded: bytes)
     }
 
-    /// Bytes that are fields already, or the content of one whose head was written.
+    /// Writes raw bytes: encoded fields, or the content of a field after `writeHead`.
     mutating func write(encoded bytes: UnsafeRawBufferPointer) {
-        precondition(room.count - end >= bytes.count, "the message was measured wrong")
-        // In bounds by the precondition; the array's new room doesn't overlap with anything.
+        precondition(room.count - end >= bytes.count, "the message exceeds its computed size")
+        // The precondition checks the bounds, and the array's spare capacity cannot overlap
+        // `bytes`.
         UnsafeMutableRawBufferPointer(rebasing: room[end...]).copyMemory(from: bytes)
         end += bytes.count
     }

@@ -1,47 +1,47 @@
 /// The status codes of gRPC (`grpc-status`).
 public enum GRPCStatusCode: Int, CaseIterable, Sendable {
-    /// The call succeeded.
+    /// The RPC succeeded.
     case ok = 0
-    /// The caller gave up.
+    /// The client canceled the RPC.
     case canceled = 1
-    /// Nothing more is known.
+    /// The error has no more specific code.
     case unknown = 2
-    /// The request makes no sense, whatever the state.
+    /// The request is invalid, regardless of the server's state.
     case invalidArgument = 3
-    /// The deadline passed; the outcome may be unknown.
+    /// The deadline expired; the outcome may be unknown.
     case deadlineExceeded = 4
-    /// What was asked for does not exist.
+    /// The requested entity does not exist.
     case notFound = 5
-    /// What should be created exists.
+    /// The entity to be created already exists.
     case alreadyExists = 6
-    /// The caller is known and may not do this.
+    /// The client is authenticated but lacks permission.
     case permissionDenied = 7
-    /// A quota or limit is used up.
+    /// A quota or limit is exhausted.
     case resourceExhausted = 8
-    /// The state does not allow this now, and repeating will not help.
+    /// The current state does not allow the operation, and a retry will not help until it changes.
     case failedPrecondition = 9
-    /// A conflict; repeat the larger operation.
+    /// The operation conflicted with another one; retry at a higher level.
     case aborted = 10
-    /// Past the valid range.
+    /// An argument is outside the valid range.
     case outOfRange = 11
-    /// The method does not exist here.
+    /// The server does not implement the method.
     case unimplemented = 12
-    /// A broken invariant.
+    /// An internal invariant is violated.
     case `internal` = 13
-    /// Not now; repeating may help.
+    /// The service is temporarily unavailable; a retry may succeed.
     case unavailable = 14
     /// Data is lost or corrupt.
     case dataLoss = 15
-    /// The caller is not known.
+    /// The request has no valid credentials.
     case unauthenticated = 16
 
-    /// As gRPC's libraries write it: `DeadlineExceeded`.
+    /// The name that gRPC libraries print, such as `DeadlineExceeded`.
     public var name: String {
         let name = "\(self)"
         return self == .ok ? "OK" : name.prefix(1).uppercased() + name.dropFirst()
     }
 
-    /// The HTTP status that a JSON gateway answers with (the mapping of `google.rpc.Code`).
+    /// The corresponding HTTP status of a JSON gateway, as `google.rpc.Code` defines it.
     public var httpStatus: Int {
         switch self {
         case .ok: 200

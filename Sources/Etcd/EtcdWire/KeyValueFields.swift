@@ -1,15 +1,15 @@
-/// The numbers of `mvccpb.KeyValue`: everything but key and value, which the store keeps apart.
+/// The integer fields of `mvccpb.KeyValue`. The store holds the key and the value separately.
 public struct KeyValueNumbers: Equatable, Sendable {
     /// The revision of the put that created the key.
     public var createRevision: Int64
     /// The revision of the last put.
     public var modRevision: Int64
-    /// Puts since the key was created, 1 for the first; 0 for a deleted key.
+    /// The number of puts since the key was created: 1 after the first, and 0 for a deleted key.
     public var version: Int64
     /// The lease that the key is attached to; 0 means none.
     public var lease: Int64
 
-    /// The four numbers.
+    /// Creates the metadata of a key-value. Omitted fields are zero.
     @inlinable
     public init(
         createRevision: Int64 = 0, modRevision: Int64 = 0, version: Int64 = 0, lease: Int64 = 0
@@ -30,7 +30,7 @@ public struct KeyValue: Equatable, Sendable {
     /// Revisions, version and lease.
     public var numbers: KeyValueNumbers
 
-    /// A key-value from its parts.
+    /// Creates a key-value that shares the storage of the slices.
     public init(key: ArraySlice<UInt8>, value: ArraySlice<UInt8>, numbers: KeyValueNumbers) {
         self.key = key
         self.value = value
@@ -39,7 +39,7 @@ public struct KeyValue: Equatable, Sendable {
 }
 
 extension WireWriter {
-    /// Bytes of a `mvccpb.KeyValue` message, without the tag and length of the field it is in.
+    /// Returns the encoded size of a `mvccpb.KeyValue`, without the enclosing tag and length.
     @inlinable
     public static func keyValueSize(
         keyCount: Int, valueCount: Int, _ numbers: KeyValueNumbers
@@ -49,8 +49,8 @@ extension WireWriter {
             + bytesSize(5, count: valueCount) + int64Size(6, numbers.lease)
     }
 
-    /// Appends a `mvccpb.KeyValue` message as the given field, straight from where the store keeps
-    /// the bytes. An empty `value` leaves the field out, which is how "keys only" is answered.
+    /// Appends a `mvccpb.KeyValue` message as the given field, directly from the store's buffers.
+    /// An empty `value` is omitted, which implements keys-only responses.
     public static func appendKeyValue(
         _ field: UInt8, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer,
         _ numbers: KeyValueNumbers, to out: inout [UInt8]
@@ -76,7 +76,7 @@ extension WireWriter {
 }
 
 extension FieldRoom {
-    /// A `mvccpb.KeyValue` of this size as the given field.
+    /// Writes a `mvccpb.KeyValue` of this size as the given field.
     @inline(__always)
     mutating func writeKeyValue(
         _ field: UInt8, size: Int, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer,

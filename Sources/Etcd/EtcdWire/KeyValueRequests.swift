@@ -6,10 +6,10 @@ public enum SortOrder: Equatable, Sendable {
     case ascend
     /// Largest first.
     case descend
-    /// A number that this version does not know.
+    /// An enum value that this release does not define.
     case unrecognized(Int32)
 
-    /// The meaning of a number on the wire.
+    /// Creates a sort order from its protobuf enum value.
     public init(rawValue: Int32) {
         switch rawValue {
         case 0: self = .none
@@ -19,7 +19,7 @@ public enum SortOrder: Equatable, Sendable {
         }
     }
 
-    /// The number on the wire.
+    /// The protobuf enum value.
     public var rawValue: Int32 {
         switch self {
         case .none: 0
@@ -30,7 +30,7 @@ public enum SortOrder: Equatable, Sendable {
     }
 }
 
-/// What a range is ordered by (`etcdserverpb.RangeRequest.SortTarget`).
+/// The field that a range is sorted by (`etcdserverpb.RangeRequest.SortTarget`).
 public enum SortTarget: Equatable, Sendable {
     /// By key, bytewise.
     case key
@@ -42,10 +42,10 @@ public enum SortTarget: Equatable, Sendable {
     case mod
     /// By value, bytewise.
     case value
-    /// A number that this version does not know.
+    /// An enum value that this release does not define.
     case unrecognized(Int32)
 
-    /// The meaning of a number on the wire.
+    /// Creates a sort target from its protobuf enum value.
     public init(rawValue: Int32) {
         switch rawValue {
         case 0: self = .key
@@ -57,7 +57,7 @@ public enum SortTarget: Equatable, Sendable {
         }
     }
 
-    /// The number on the wire.
+    /// The protobuf enum value.
     public var rawValue: Int32 {
         switch self {
         case .key: 0
@@ -74,45 +74,45 @@ public enum SortTarget: Equatable, Sendable {
 public struct RangeRequest: Equatable, Sendable {
     /// The key, or the first key of the range.
     public var key: ArraySlice<UInt8>
-    /// Empty: one key. `\0`: every key from `key` on. Otherwise the first key behind the range.
+    /// The exclusive end of the range. Empty selects only `key`, and `\0` all keys from `key` on.
     public var rangeEnd: ArraySlice<UInt8>
-    /// Most key-values to return; 0 means no limit.
+    /// The maximum number of key-values to return; 0 means no limit.
     public var limit: Int64 = 0
     /// The revision to read at; 0 or less means the newest.
     public var revision: Int64 = 0
     /// The order of the result.
     public var sortOrder: SortOrder = .none
-    /// What the order is by.
+    /// The field to sort by.
     public var sortTarget: SortTarget = .key
-    /// Answer from the member's own state, which may be behind.
+    /// Whether to read the member's local state, which may be stale.
     public var serializable = false
-    /// Leave values out.
+    /// Whether to omit values.
     public var keysOnly = false
-    /// Return only the count.
+    /// Whether to return only the count.
     public var countOnly = false
-    /// Leave out key-values with a smaller modification revision; 0 means none.
+    /// Omits key-values with a smaller modification revision; 0 disables the filter.
     public var minModRevision: Int64 = 0
-    /// Leave out key-values with a larger modification revision; 0 means none.
+    /// Omits key-values with a larger modification revision; 0 disables the filter.
     public var maxModRevision: Int64 = 0
-    /// Leave out key-values with a smaller create revision; 0 means none.
+    /// Omits key-values with a smaller create revision; 0 disables the filter.
     public var minCreateRevision: Int64 = 0
-    /// Leave out key-values with a larger create revision; 0 means none.
+    /// Omits key-values with a larger create revision; 0 disables the filter.
     public var maxCreateRevision: Int64 = 0
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {
         key = []
         rangeEnd = []
     }
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         try self.init(reading: &reader)
     }
 
     init(reading reader: inout WireReader) throws(WireError) {
-        // Each slice counts a reference: none is made that another takes the place of.
+        // Creating a slice retains the buffer, so track ranges and create each slice only once.
         var keyRange = reader.position..<reader.position
         var endRange = keyRange
         while let tag = try reader.nextTag() {
@@ -137,7 +137,7 @@ public struct RangeRequest: Equatable, Sendable {
         rangeEnd = reader.bytes[endRange]
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         WireWriter.bytesSize(1, count: key.count) + WireWriter.bytesSize(2, count: rangeEnd.count)
             + WireWriter.int64Size(3, limit) + WireWriter.int64Size(4, revision)
@@ -150,7 +150,7 @@ public struct RangeRequest: Equatable, Sendable {
             + WireWriter.int64Size(13, maxCreateRevision)
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendBytes(1, key, to: &out)
         WireWriter.appendBytes(2, rangeEnd, to: &out)
@@ -176,27 +176,27 @@ public struct PutRequest: Equatable, Sendable {
     public var value: ArraySlice<UInt8>
     /// The lease to attach the key to; 0 means none.
     public var lease: Int64 = 0
-    /// Return the key-value as it was before.
+    /// Whether to return the previous key-value.
     public var prevKV = false
-    /// Keep the key's current value.
+    /// Whether to keep the key's current value.
     public var ignoreValue = false
-    /// Keep the key's current lease.
+    /// Whether to keep the key's current lease.
     public var ignoreLease = false
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {
         key = []
         value = []
     }
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         try self.init(reading: &reader)
     }
 
     init(reading reader: inout WireReader) throws(WireError) {
-        // As in `RangeRequest`.
+        // Creating a slice retains the buffer, so track ranges and create each slice only once.
         var keyRange = reader.position..<reader.position
         var valueRange = keyRange
         while let tag = try reader.nextTag() {
@@ -214,14 +214,14 @@ public struct PutRequest: Equatable, Sendable {
         value = reader.bytes[valueRange]
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         WireWriter.bytesSize(1, count: key.count) + WireWriter.bytesSize(2, count: value.count)
             + WireWriter.int64Size(3, lease) + WireWriter.boolSize(4, prevKV)
             + WireWriter.boolSize(5, ignoreValue) + WireWriter.boolSize(6, ignoreLease)
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendBytes(1, key, to: &out)
         WireWriter.appendBytes(2, value, to: &out)
@@ -236,15 +236,15 @@ public struct PutRequest: Equatable, Sendable {
 public struct DeleteRangeRequest: Equatable, Sendable {
     /// The key, or the first key of the range.
     public var key: ArraySlice<UInt8> = []
-    /// Empty: one key. `\0`: every key from `key` on. Otherwise the first key behind the range.
+    /// The exclusive end of the range. Empty selects only `key`, and `\0` all keys from `key` on.
     public var rangeEnd: ArraySlice<UInt8> = []
-    /// Return the deleted key-values.
+    /// Whether to return the deleted key-values.
     public var prevKV = false
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         try self.init(reading: &reader)
@@ -261,13 +261,13 @@ public struct DeleteRangeRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         WireWriter.bytesSize(1, count: key.count) + WireWriter.bytesSize(2, count: rangeEnd.count)
             + WireWriter.boolSize(3, prevKV)
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendBytes(1, key, to: &out)
         WireWriter.appendBytes(2, rangeEnd, to: &out)
@@ -277,15 +277,15 @@ public struct DeleteRangeRequest: Equatable, Sendable {
 
 /// `etcdserverpb.CompactionRequest`.
 public struct CompactionRequest: Equatable, Sendable {
-    /// Everything superseded at or before this revision is dropped.
+    /// The revision to compact to. Versions superseded at or before it are discarded.
     public var revision: Int64 = 0
-    /// Answer only when the dropping is done.
+    /// Whether the response waits until the versions have been physically removed.
     public var physical = false
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message.
+    /// Decodes a message, skipping unknown fields.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -297,12 +297,12 @@ public struct CompactionRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         WireWriter.int64Size(1, revision) + WireWriter.boolSize(2, physical)
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendInt64(1, revision, to: &out)
         WireWriter.appendBool(2, physical, to: &out)

@@ -1,6 +1,6 @@
-// Responses are written field by field in ascending order, straight into the outgoing buffer.
-// A namespace per message; where a response holds what the store finds while it walks, the caller
-// appends the parts itself.
+// Responses are written directly into the outgoing buffer, in ascending field order. Each message
+// has a namespace. If a response contains the results of a scan, the caller appends the parts
+// itself while it scans.
 
 /// `etcdserverpb.PutResponse`.
 public enum PutResponse {
@@ -23,7 +23,7 @@ public enum PutResponse {
 
 /// `etcdserverpb.RangeResponse`: the header's field, each key-value, then the tail.
 public enum RangeResponse {
-    /// Bytes that `appendKeyValue` appends.
+    /// Returns the number of bytes that `appendKeyValue` appends.
     @inlinable
     public static func keyValueFieldSize(
         keyCount: Int, valueCount: Int, _ numbers: KeyValueNumbers
@@ -43,14 +43,14 @@ public enum RangeResponse {
         WireWriter.appendKeyValue(2, key: key, value: value, numbers, to: &out)
     }
 
-    /// A whole answer without a key-value.
+    /// Encodes a complete response without key-values.
     public static func encodeEmpty(_ header: ResponseHeader) -> [UInt8] {
         var out: [UInt8] = []
         header.appendField(to: &out)
         return out
     }
 
-    /// A whole answer of one key-value and a count of one, which most are.
+    /// Encodes a complete response with one key-value and a count of one, the most common case.
     public static func encode(
         _ header: ResponseHeader, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer,
         _ numbers: KeyValueNumbers
@@ -69,14 +69,14 @@ public enum RangeResponse {
         return out
     }
 
-    /// Bytes that `appendTail` appends.
+    /// Returns the number of bytes that `appendTail` appends.
     @inlinable
     public static func tailSize(more: Bool, count: Int64) -> Int {
         WireWriter.boolSize(3, more) + WireWriter.int64Size(4, count)
     }
 
-    /// Appends what follows the key-values: `more` (a limit cut something off) and `count` (all
-    /// matching keys, whatever the limit).
+    /// Appends the fields after the key-values: `more` (the limit truncated the result) and `count`
+    /// (all matching keys, regardless of the limit).
     @inlinable
     public static func appendTail(more: Bool, count: Int64, to out: inout [UInt8]) {
         WireWriter.appendBool(3, more, to: &out)
@@ -95,7 +95,7 @@ public enum RangeStreamResponse {
 
 /// `etcdserverpb.DeleteRangeResponse`: the header's field, `deleted`, then each previous key-value.
 public enum DeleteRangeResponse {
-    /// Appends header and number of deleted keys.
+    /// Appends the header and the number of deleted keys.
     @inlinable
     public static func append(
         _ header: ResponseHeader, deleted: Int64, to out: inout [UInt8]
@@ -129,7 +129,7 @@ public enum TxnResponse {
         case txn = 4
     }
 
-    /// The place of an operation's response that is being appended.
+    /// The position of an operation's response between `beginOperation` and `endOperation`.
     public struct OpenOperation: Sendable {
         @usableFromInline let element: WireWriter.OpenMessage
         @usableFromInline let body: WireWriter.OpenMessage
@@ -141,7 +141,7 @@ public enum TxnResponse {
         }
     }
 
-    /// Appends header and `succeeded` (every compare held).
+    /// Appends the header and `succeeded`, which is true if all comparisons were true.
     @inlinable
     public static func append(
         _ header: ResponseHeader, succeeded: Bool, to out: inout [UInt8]
@@ -160,7 +160,7 @@ public enum TxnResponse {
             element: element, body: WireWriter.beginMessage(kind.rawValue, to: &out))
     }
 
-    /// The bytes that precede an operation's response whose size is known.
+    /// Returns the tags and lengths that precede an operation's response of known size.
     public static func operationHead(_ kind: OperationKind, size: Int) -> [UInt8] {
         var head: [UInt8] = []
         WireWriter.appendMessageHead(
@@ -179,7 +179,7 @@ public enum TxnResponse {
 
 /// `etcdserverpb.CompactionResponse`.
 public enum CompactionResponse {
-    /// Appends the message.
+    /// Appends the encoded message.
     @inlinable
     public static func append(_ header: ResponseHeader, to out: inout [UInt8]) {
         header.appendField(to: &out)

@@ -1,4 +1,4 @@
-/// The id of a lease as people see it: sixteen hexadecimal digits.
+/// Formats a lease ID for display, as sixteen hexadecimal digits.
 public func leaseText(_ id: Int64) -> String {
     let digits = String(UInt64(bitPattern: id), radix: 16)
     return String(repeating: "0", count: 16 - digits.count) + digits
@@ -6,15 +6,15 @@ public func leaseText(_ id: Int64) -> String {
 
 /// `etcdserverpb.LeaseGrantRequest`.
 public struct LeaseGrantRequest: Equatable, Sendable {
-    /// The wished time to live, in seconds.
+    /// The requested time to live, in seconds.
     public var ttl: Int64 = 0
-    /// The wished id; 0 lets the server choose.
+    /// The requested lease ID; with 0, the server chooses one.
     public var id: Int64 = 0
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message.
+    /// Decodes a message, skipping unknown fields.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -26,10 +26,10 @@ public struct LeaseGrantRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int { WireWriter.int64Size(1, ttl) + WireWriter.int64Size(2, id) }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendInt64(1, ttl, to: &out)
         WireWriter.appendInt64(2, id, to: &out)
@@ -41,10 +41,10 @@ public struct LeaseRevokeRequest: Equatable, Sendable {
     /// The lease to revoke.
     public var id: Int64 = 0
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message.
+    /// Decodes a message, skipping unknown fields.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -55,10 +55,10 @@ public struct LeaseRevokeRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int { WireWriter.int64Size(1, id) }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendInt64(1, id, to: &out)
     }
@@ -69,10 +69,10 @@ public struct LeaseKeepAliveRequest: Equatable, Sendable {
     /// The lease to renew.
     public var id: Int64 = 0
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message.
+    /// Decodes a message, skipping unknown fields.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -83,10 +83,10 @@ public struct LeaseKeepAliveRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int { WireWriter.int64Size(1, id) }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendInt64(1, id, to: &out)
     }
@@ -94,15 +94,15 @@ public struct LeaseKeepAliveRequest: Equatable, Sendable {
 
 /// `etcdserverpb.LeaseTimeToLiveRequest`.
 public struct LeaseTimeToLiveRequest: Equatable, Sendable {
-    /// The lease to look at.
+    /// The lease to query.
     public var id: Int64 = 0
-    /// Also return the keys attached to it.
+    /// Whether to return the attached keys too.
     public var keys = false
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message.
+    /// Decodes a message, skipping unknown fields.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -114,10 +114,10 @@ public struct LeaseTimeToLiveRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int { WireWriter.int64Size(1, id) + WireWriter.boolSize(2, keys) }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendInt64(1, id, to: &out)
         WireWriter.appendBool(2, keys, to: &out)

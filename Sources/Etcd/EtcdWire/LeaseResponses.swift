@@ -1,6 +1,6 @@
 /// `etcdserverpb.LeaseGrantResponse`.
 public enum LeaseGrantResponse {
-    /// Appends the message: the granted id and time to live in seconds.
+    /// Appends a response with the granted lease ID and its time to live in seconds.
     @inlinable
     public static func append(
         _ header: ResponseHeader, id: Int64, ttl: Int64, to out: inout [UInt8]
@@ -13,7 +13,7 @@ public enum LeaseGrantResponse {
 
 /// `etcdserverpb.LeaseRevokeResponse`.
 public enum LeaseRevokeResponse {
-    /// Appends the message.
+    /// Appends the encoded message.
     @inlinable
     public static func append(_ header: ResponseHeader, to out: inout [UInt8]) {
         header.appendField(to: &out)
@@ -22,7 +22,7 @@ public enum LeaseRevokeResponse {
 
 /// `etcdserverpb.LeaseKeepAliveResponse`.
 public enum LeaseKeepAliveResponse {
-    /// Appends the message; `ttl` in seconds, 0 when the lease is gone.
+    /// Appends the encoded message. `ttl` is in seconds, and 0 if the lease does not exist.
     public static func append(
         _ header: ResponseHeader, id: Int64, ttl: Int64, to out: inout [UInt8]
     ) {
@@ -36,10 +36,10 @@ public enum LeaseKeepAliveResponse {
     }
 }
 
-/// `etcdserverpb.LeaseTimeToLiveResponse`: the numbers, then each attached key.
+/// `etcdserverpb.LeaseTimeToLiveResponse`: the ID and TTLs, then each attached key.
 public enum LeaseTimeToLiveResponse {
-    /// Appends header and numbers; `ttl` is what remains, -1 when the lease is gone, and
-    /// `grantedTTL` what was granted, both in seconds.
+    /// Appends the header, the ID and the TTLs in seconds. `ttl` is the remaining time, or -1 if
+    /// the lease does not exist.
     @inlinable
     public static func append(
         _ header: ResponseHeader, id: Int64, ttl: Int64, grantedTTL: Int64, to out: inout [UInt8]

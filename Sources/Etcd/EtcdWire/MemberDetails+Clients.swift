@@ -1,26 +1,26 @@
 extension MemberDetails {
     /// The load that one user causes on a member from one address.
     public struct ClientUsage: Equatable, Sendable {
-        /// The IP address; empty for the row of all clients that the table has no room for.
+        /// The IP address; empty in the row that sums all clients beyond the table's capacity.
         public var address: String
-        /// Empty without a login.
+        /// The user name; empty for unauthenticated clients.
         public var user: String
         /// Open connections. A request to the JSON gateway counts as one.
         public var connections: UInt64 = 0
         /// Messages received since the member started, or since the row was created.
         public var requests: UInt64 = 0
-        /// The bytes of those messages.
+        /// The total size of the received messages.
         public var receivedBytes: UInt64 = 0
-        /// The bytes of responses and watch events in that time.
+        /// The total size of the responses and watch events sent in the same period.
         public var sentBytes: UInt64 = 0
         /// Open watches.
         public var watches: UInt64 = 0
-        /// Different leases that were renewed within about the last minute.
+        /// Distinct leases that were renewed within about the last minute.
         public var leases: UInt64 = 0
-        /// What is charged to the memory budget now.
+        /// The bytes currently charged to the memory budget.
         public var memoryBytes: UInt64 = 0
 
-        /// A row without load.
+        /// Creates a row with all counters at zero.
         public init(address: String, user: String) { (self.address, self.user) = (address, user) }
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {
@@ -58,14 +58,14 @@ extension MemberDetails {
 
     private static let clientsRequestField: UInt32 = 1_000
 
-    /// A `StatusRequest` that asks for `clients` as well.
+    /// An encoded `StatusRequest` that also requests `clients`.
     public static var requestWithClients: [UInt8] {
         var message: [UInt8] = []
         WireWriter.appendBool(clientsRequestField, true, to: &message)
         return message
     }
 
-    /// Whether a `StatusRequest` asks for `clients`.
+    /// Returns whether an encoded `StatusRequest` requests `clients`.
     public static func asksForClients(_ request: ArraySlice<UInt8>) -> Bool {
         var reader: WireReader = WireReader(request)
         while let tag = try? reader.nextTag() {

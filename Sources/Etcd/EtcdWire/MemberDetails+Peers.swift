@@ -1,21 +1,22 @@
 /// The nested messages of `MemberDetails`.
 extension MemberDetails {
-    /// What a member knows about one of its peers.
+    /// A member's view of one of its peers.
     public struct Peer: Equatable, Sendable {
         /// The peer's member ID.
         public var id: UInt64 = 0
-        /// The zone that it last announced; empty for none.
+        /// The zone that the peer last announced; empty for none.
         public var zone: String = ""
-        /// The leader priority that it last announced.
+        /// The leader priority that the peer last announced.
         public var leaderPriority: UInt64?
         /// The shortest of the last few round trips; nil until enough have been measured.
         public var roundTripMicroseconds: UInt64?
-        /// Committed entries that its disk lacks. Only the leader reports this.
+        /// The number of committed entries not yet on the peer's disk. Only the leader reports
+        /// this.
         public var lagEntries: UInt64?
-        /// The age of the oldest of those entries.
+        /// The age of the oldest committed entry that is not yet on the peer's disk.
         public var lagMicroseconds: UInt64?
 
-        /// A peer of which nothing else is known.
+        /// Creates a peer with only its member ID set.
         public init(id: UInt64) { self.id = id }
 
         init(decoding message: ArraySlice<UInt8>) throws(WireError) {
@@ -49,11 +50,11 @@ extension MemberDetails {
 
     /// A member of a restore's source cluster that has not confirmed the fence.
     public struct UnfencedMember: Equatable, Sendable {
-        /// Its name in the source cluster.
+        /// The member's name in the source cluster.
         public var name: String = ""
-        /// Its first peer URL.
+        /// The member's first peer URL.
         public var peerURL: String = ""
-        /// The outcome of the latest attempt.
+        /// The outcome of the latest attempt to fence the member.
         public var reason: String = ""
 
         /// Creates a report.

@@ -1,63 +1,64 @@
-/// What a member alone knows of itself and its machine: fields of `StatusResponse` that etcd doesn't have.
+/// The local status of a member and its host: the fields that Martlet adds to `StatusResponse`.
 ///
-/// Their numbers begin at 1000, and other clients pass over them. Each may be missing: etcd and members of
-/// the first release answer none, and a member leaves out what it can't find out.
+/// Their field numbers start at 1000, and other clients skip them. Any field may be absent: etcd
+/// and members of the first release send none, and a member omits values that it cannot determine.
 public struct MemberDetails: Equatable, Sendable {
-    /// The version of its program.
+    /// The member's release.
     public var version: String?
-    /// The time of day when it answered, in microseconds since 1970.
+    /// The member's wall clock time at the response, in microseconds since 1970.
     public var wallClockMicroseconds: UInt64?
-    /// When the first of its TLS certificates expires, in seconds since 1970.
+    /// The earliest expiry among the member's TLS certificates, in seconds since 1970.
     public var certificateNotAfter: UInt64?
-    /// The use, subject and serial number of that certificate.
+    /// The purpose, subject and serial number of the certificate that expires first.
     public var expiringCertificate: String?
-    /// What history takes of the quota: a compaction to the present revision gives it back.
+    /// The quota used by past revisions. A compaction to the current revision frees it.
     public var historyBytes: UInt64?
-    /// What leases take of the quota.
+    /// The quota used by leases.
     public var leaseBytes: UInt64?
-    /// What changes that people made take beside the quota.
+    /// The size of the change history, which is not charged to the quota.
     public var keptBytes: UInt64?
     /// Users who can log in with the empty password; reported to root only.
     public var emptyPasswordUsers: [String]?
-    /// The tightest limit on its memory.
+    /// The tightest limit on the member's memory.
     public var memoryLimitBytes: UInt64?
-    /// The largest quota that this limit can hold.
+    /// The largest quota that fits into `memoryLimitBytes`.
     public var memoryBudgetBytes: UInt64?
-    /// Its `--client-memory-bytes`: what it may hold for all clients together.
+    /// The member's `--client-memory-bytes`: the memory budget for all clients together.
     public var clientMemoryLimitBytes: UInt64?
-    /// What it holds for them now.
+    /// The memory that the member currently holds for clients.
     public var clientMemoryBytes: UInt64?
     /// The load by client address and user; reported to root only, and only on request.
     public var clients: [ClientUsage] = []
-    /// Whether a write to its log has been outstanding for an election timeout.
+    /// Whether a log write has been outstanding for an election timeout.
     public var isDiskStalled: Bool = false
-    /// Nine of ten of the log's last writes were on the disk within this time; missing if it wrote nothing
-    /// in the last half minute.
+    /// The 90th percentile latency of recent log syncs; nil if the member wrote nothing in the last
+    /// 30 seconds.
     public var syncMicroseconds: UInt64?
-    /// How many files it has open, connections among them.
+    /// The number of open file descriptors, including connections.
     public var openFiles: UInt64?
-    /// How many it may have open.
+    /// The limit on open file descriptors.
     public var openFileLimit: UInt64?
-    /// With so many open files it turns clients away.
+    /// The number of open file descriptors at which the member rejects new clients.
     public var clientFileLimit: UInt64?
-    /// Where its data is.
+    /// The path of the data directory.
     public var dataDirectory: String?
-    /// What its data directory takes of the disk.
+    /// The disk space that the data directory uses.
     public var dataBytes: UInt64?
-    /// What is free on that disk.
+    /// The free space on the data directory's file system.
     public var freeDiskBytes: UInt64?
-    /// Its `--zone`.
+    /// The member's `--zone`.
     public var zone: String?
-    /// Its `--leader-priority`.
+    /// The member's `--leader-priority`.
     public var leaderPriority: UInt64?
-    /// How much longer it leads because an operator chose it, whatever the priorities.
+    /// The remaining time for which an operator's choice of this leader overrides leader
+    /// priorities.
     public var leaderHoldSeconds: UInt64?
-    /// What it knows about each other member.
+    /// The member's view of each other member.
     public var peers: [Peer] = []
-    /// The members of its restore's source cluster that it has yet to fence.
+    /// The members of a restore's source cluster that this member has yet to fence.
     public var unfencedMembers: [UnfencedMember] = []
 
-    /// Details that say nothing.
+    /// Creates details with no field set.
     public init() {}
 
     private enum Field {
@@ -89,7 +90,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let clients: UInt32 = 1_060
     }
 
-    /// Appends what is known. A zero says something else than a field that is missing.
+    /// Appends the fields that are set. Zeros are encoded, because they differ from absent fields.
     public func append(to message: inout [UInt8]) {
         func add(_ field: UInt32, _ number: UInt64?) {
             if let number { WireWriter.appendPresentUInt64(field, number, to: &message) }
@@ -126,7 +127,8 @@ public struct MemberDetails: Equatable, Sendable {
         for client in clients { client.append(field: Field.clients, to: &message) }
     }
 
-    /// Reads the report out of a `StatusResponse`, or of those of its fields that a decoder didn't know.
+    /// Decodes the details from a `StatusResponse`, or from the unknown fields that another decoder
+    /// preserved.
     public init(decoding message: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(message)
         while let tag = try reader.nextTag() {

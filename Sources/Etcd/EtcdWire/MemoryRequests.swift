@@ -1,23 +1,23 @@
-/// `martletpb.HistoryRequest`: asks for kept changes, by key, each key's newest first.
+/// `martletpb.HistoryRequest`: queries the change history, ordered by key and then newest first.
 public struct HistoryRequest: Equatable, Sendable {
     /// The key, or the first key of the range.
     public var key: ArraySlice<UInt8> = []
-    /// Where the range ends, as in a `RangeRequest`.
+    /// The end of the range, as in a `RangeRequest`.
     public var rangeEnd: ArraySlice<UInt8> = []
-    /// Changes in the answer at most; 0 for as many as an answer holds.
+    /// The maximum number of changes; 0 for as many as a response holds.
     public var limit: Int64 = 0
-    /// Of the first key only what is older than this revision; 0 for all. With it the next page begins
-    /// where the last one ended.
+    /// Limits the first key to changes before this revision; 0 for no limit. A client sets it to
+    /// continue after the previous page of results.
     public var beforeRevision: Int64 = 0
-    /// Values stay out of the answer.
+    /// Whether values are omitted.
     public var keysOnly = false
-    /// A time, in milliseconds since 1970, whose revision is asked for; 0 for none.
+    /// A time to resolve to a revision, in milliseconds since 1970; 0 for none.
     public var time: UInt64 = 0
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -34,16 +34,17 @@ public struct HistoryRequest: Equatable, Sendable {
     }
 }
 
-/// `martletpb.ProvisionalRequest` and `martletpb.WillRequest`: a transaction that depends on a lease.
+/// A `martletpb.ProvisionalRequest` (confirmed commit) or `martletpb.WillRequest` (last will): a
+/// transaction that is tied to a lease.
 public struct LeaseTransaction: Equatable, Sendable {
-    /// The lease.
+    /// The ID of the lease.
     public var lease: Int64 = 0
     /// The transaction; nil if the message has none.
     public var transaction: TxnRequest?
-    /// The transaction's bytes.
+    /// The encoded transaction, as the client sent it.
     public var transactionBytes: ArraySlice<UInt8> = []
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -58,7 +59,7 @@ public struct LeaseTransaction: Equatable, Sendable {
     }
 }
 
-/// `martletpb.ChangesRequest`: asks for retained changes, newest revision first, then by key.
+/// `martletpb.ChangesRequest`: queries the change history, newest revision first, then by key.
 public struct ChangesRequest: Equatable, Sendable {
     /// `martletpb.KeySpan`: a key or a range, as in a `RangeRequest`.
     public struct Span: Equatable, Sendable {
@@ -98,7 +99,7 @@ public struct ChangesRequest: Equatable, Sendable {
     /// A request for the first page of all changes.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -116,10 +117,10 @@ public struct ChangesRequest: Equatable, Sendable {
 
 /// `martletpb.PurgeRequest`: removes the retained changes of a key.
 public struct PurgeRequest: Equatable, Sendable {
-    /// The key.
+    /// The key whose change history is purged.
     public var key: ArraySlice<UInt8> = []
 
-    /// Reads a whole message; the key is a slice of it.
+    /// Decodes a message. The key is a slice of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -134,13 +135,13 @@ public struct PurgeRequest: Equatable, Sendable {
 
 /// `martletpb.WillsRequest`.
 public struct WillsRequest: Equatable, Sendable {
-    /// The only lease to report, with the effects of its end; 0 for a summary of all leases.
+    /// The only lease to report, with the effects of its expiry; 0 for a summary of all leases.
     public var lease: Int64 = 0
 
     /// A request for the summary.
     public init() {}
 
-    /// Reads a whole message.
+    /// Decodes a message, skipping unknown fields.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {

@@ -1,17 +1,18 @@
-/// A request about users and roles: all of them begin with names or texts, and hardly have more.
+/// The fields of a user or role request. These requests have at most four fields, all
+/// length-delimited, so one type decodes them all.
 public struct NameFields: Sendable {
     /// Field 1: the user or role that the request is about.
     public private(set) var first: [UInt8] = []
-    /// Field 2: a password, a role, a key or a message.
+    /// Field 2: a password, a role, a key or a nested message.
     public private(set) var second: [UInt8] = []
-    /// Field 3: a message, a hashed password or the end of a range.
+    /// Field 3: a nested message, a hashed password or the end of a range.
     public private(set) var third: [UInt8] = []
     /// Field 4: the hashed password of a new user.
     public private(set) var fourth: [UInt8] = []
-    /// Whether field 2 was there, if only as an empty message.
+    /// Whether field 2 was present, even if empty.
     public private(set) var hasSecond = false
 
-    /// Reads a whole message. Names must be UTF-8, as gRPC has it of every text.
+    /// Decodes a message. The name must be valid UTF-8, as gRPC requires of string fields.
     public init(_ bytes: [UInt8]) throws(EtcdError) {
         do throws(WireError) {
             var reader = WireReader(bytes[...])
@@ -37,7 +38,7 @@ public struct NameFields: Sendable {
         }
     }
 
-    /// Whether field 1 of a message is a true one.
+    /// Returns the value of the bool field 1 of a message.
     public static func hasFlag(_ message: [UInt8]) throws(EtcdError) -> Bool {
         do throws(WireError) {
             var reader = WireReader(message[...])

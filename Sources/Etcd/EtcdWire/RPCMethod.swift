@@ -3,7 +3,7 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
     // etcdserverpb.KV
     /// `etcdserverpb.KV/Range`.
     case range
-    /// `etcdserverpb.KV/RangeStream`, answers with a stream.
+    /// `etcdserverpb.KV/RangeStream`, a server-streaming RPC.
     case rangeStream
     /// `etcdserverpb.KV/Put`.
     case put
@@ -14,14 +14,14 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
     /// `etcdserverpb.KV/Compact`.
     case compact
     // etcdserverpb.Watch
-    /// `etcdserverpb.Watch/Watch`, a stream both ways.
+    /// `etcdserverpb.Watch/Watch`, a bidirectional streaming RPC.
     case watch
     // etcdserverpb.Lease
     /// `etcdserverpb.Lease/LeaseGrant`.
     case leaseGrant
     /// `etcdserverpb.Lease/LeaseRevoke`.
     case leaseRevoke
-    /// `etcdserverpb.Lease/LeaseKeepAlive`, a stream both ways.
+    /// `etcdserverpb.Lease/LeaseKeepAlive`, a bidirectional streaming RPC.
     case leaseKeepAlive
     /// `etcdserverpb.Lease/LeaseTimeToLive`.
     case leaseTimeToLive
@@ -49,7 +49,7 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
     case hash
     /// `etcdserverpb.Maintenance/HashKV`.
     case hashKV
-    /// `etcdserverpb.Maintenance/Snapshot`, answers with a stream.
+    /// `etcdserverpb.Maintenance/Snapshot`, a server-streaming RPC.
     case snapshot
     /// `etcdserverpb.Maintenance/MoveLeader`.
     case moveLeader
@@ -102,14 +102,14 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
     case proclaim
     /// `v3electionpb.Election/Leader`.
     case leader
-    /// `v3electionpb.Election/Observe`, answers with a stream.
+    /// `v3electionpb.Election/Observe`, a server-streaming RPC.
     case observe
     /// `v3electionpb.Election/Resign`.
     case resign
     // martletpb.Memory
     /// `martletpb.Memory/History`.
     case history
-    /// `martletpb.Memory/Provisional`.
+    /// `martletpb.Memory/Provisional`, which starts a confirmed commit.
     case provisional
     /// `martletpb.Memory/Will`.
     case will
@@ -124,7 +124,7 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
     // grpc.health.v1.Health
     /// `grpc.health.v1.Health/Check`.
     case healthCheck
-    /// `grpc.health.v1.Health/Watch`, answers with a stream.
+    /// `grpc.health.v1.Health/Watch`, a server-streaming RPC.
     case healthWatch
 
     /// The method's path, as in the `:path` of a request.
@@ -191,12 +191,12 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
         }
     }
 
-    /// True when the caller may send more than one message.
+    /// Whether the client may send more than one message.
     public var isClientStreaming: Bool {
         self == .watch || self == .leaseKeepAlive
     }
 
-    /// True when the answer may be more than one message.
+    /// Whether the server may send more than one message.
     public var isServerStreaming: Bool {
         switch self {
         case .rangeStream, .snapshot, .observe, .healthWatch: true
@@ -204,7 +204,7 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
         }
     }
 
-    /// True when the answer may take as long as it likes, because it depends on what others do.
+    /// Whether the RPC may stay open indefinitely, because its responses depend on what clients do.
     public var mayWaitLong: Bool {
         switch self {
         case .lock, .campaign, .observe: true
@@ -212,7 +212,7 @@ public enum RPCMethod: UInt8, CaseIterable, Sendable {
         }
     }
 
-    /// The method that a request's `:path` names, or nil.
+    /// Looks up the method for a request's `:path`; fails for an unknown path.
     public init?(path: String) {
         guard let method = Self.byPath[path] else { return nil }
         self = method

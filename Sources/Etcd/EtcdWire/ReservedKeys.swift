@@ -1,26 +1,29 @@
-/// Keys in which the cluster keeps what it goes by. They are ordinary keys: whoever may write them
-/// decides, and every etcd client can read them.
+/// The key prefixes under which the cluster stores its own configuration. These are ordinary keys:
+/// the usual permissions apply, and any etcd client can read them.
 public enum ReservedKeys {
-    /// What all of them begin with: eight bytes, so that one comparison tells them apart.
+    /// The prefix of all reserved keys. It has eight bytes, so that one comparison recognizes it.
     public static let start = [UInt8]("martlet/".utf8)
-    /// Followed by a prefix: what the values of keys have to be that begin with it, as JSON.
+    /// Followed by a key prefix, stores the validation rule for that prefix.
     public static let rules = start + [UInt8]("rules/".utf8)
-    /// Followed by a prefix: how many versions are kept of the keys that begin with it, as a number.
+    /// Followed by a key prefix, stores how many changes the change history retains for each of its
+    /// keys.
     public static let history = start + [UInt8]("history/".utf8)
-    /// What new values only some instances get so far; see `KVRollouts`.
+    /// The prefix of all canary rollout state; see `KVRollouts`.
     public static let rollouts = start + [UInt8]("rollouts/".utf8)
-    /// Followed by a key: its value in a rollout.
+    /// Followed by a key, stores that key's new value during a rollout.
     public static let newValues = rollouts + [UInt8]("values/".utf8)
-    /// Followed by a prefix: the record of its rollout.
+    /// Followed by a key prefix, stores the record of that prefix's rollout.
     public static let rolloutRecords = rollouts + [UInt8]("to/".utf8)
-    /// Followed by a prefix, a slash and an instance's name: why it refuses that prefix's rollout.
+    /// Followed by a key prefix, a slash and a subscriber's name, stores why that subscriber failed
+    /// to apply the rollout.
     public static let refusals = rollouts + [UInt8]("refusals/".utf8)
-    /// Which values instances run.
+    /// The prefix of the status reports in which subscribers publish the revision they have
+    /// applied.
     public static let instances = start + [UInt8]("instances/".utf8)
 }
 
 extension ArraySlice<UInt8> {
-    /// Whether it is the name of a reserved key.
+    /// Whether this is a key under `ReservedKeys.start`.
     @inlinable public var isReservedKey: Bool {
         count > 8 && self[startIndex] == 0x6d && starts(with: ReservedKeys.start)
     }

@@ -1,22 +1,22 @@
-/// `etcdserverpb.ResponseHeader`: where and when an answer was made.
+/// `etcdserverpb.ResponseHeader`: the member, revision and term that produced a response.
 public struct ResponseHeader: Equatable, Sendable {
-    /// Which member of which cluster answers. It stands in every header, two long numbers that never
-    /// change: so they are encoded once, which spares each answer 350 instructions.
+    /// The cluster and member IDs. These two long varints are the same in every header, so they are
+    /// encoded once, which saves 350 instructions per response.
     public struct Identity: Equatable, Sendable {
-        /// The cluster's id.
+        /// The ID of the responding member's cluster.
         public let clusterID: UInt64
-        /// The id of the member that answers.
+        /// The ID of the responding member.
         public let memberID: UInt64
-        // Two fields of a tag and at most ten bytes each, in the order of memory.
+        // The two encoded fields, each a tag and at most ten bytes, in memory order.
         private let fields: SIMD32<UInt8>
         @usableFromInline let encodedSize: Int
 
-        /// The identity of these ids.
+        /// Creates an identity and encodes its fields.
         public init(clusterID: UInt64 = 0, memberID: UInt64 = 0) {
             self.clusterID = clusterID
             self.memberID = memberID
             guard clusterID | memberID != 0 else {
-                // As in the headers inside a transaction's answer.
+                // The nested headers of a transaction's response have no IDs.
                 fields = SIMD32()
                 encodedSize = 0
                 return
@@ -37,14 +37,14 @@ public struct ResponseHeader: Equatable, Sendable {
         }
     }
 
-    /// Who answers.
+    /// The responding member and its cluster.
     public let identity: Identity
-    /// The store's revision when the answer was made.
+    /// The store's revision at the time of the response.
     public var revision: Int64
-    /// The member's Raft term when the answer was made.
+    /// The member's Raft term at the time of the response.
     public var raftTerm: UInt64
 
-    /// A header from its parts.
+    /// Creates a header with an identity that is already encoded.
     @inlinable
     public init(identity: Identity, revision: Int64, raftTerm: UInt64) {
         self.identity = identity
@@ -52,7 +52,7 @@ public struct ResponseHeader: Equatable, Sendable {
         self.raftTerm = raftTerm
     }
 
-    /// A header from its four numbers.
+    /// Creates a header and encodes its identity.
     public init(
         clusterID: UInt64 = 0, memberID: UInt64 = 0, revision: Int64 = 0, raftTerm: UInt64 = 0
     ) {
@@ -61,24 +61,24 @@ public struct ResponseHeader: Equatable, Sendable {
             raftTerm: raftTerm)
     }
 
-    /// Bytes of the message, without the tag and length of the field it is in.
+    /// The encoded size of the header, without the enclosing tag and length.
     @inlinable
     public var encodedSize: Int {
         identity.encodedSize + WireWriter.int64Size(3, revision)
             + WireWriter.uint64Size(4, raftTerm)
     }
 
-    /// Bytes that `appendField` appends.
+    /// The number of bytes that `appendField` appends.
     @inlinable
     public var fieldSize: Int { WireWriter.presentBytesSize(1, count: encodedSize) }
 
-    /// Appends the header as field 1, which it is in every response. So it is written in one piece: 40
-    /// bytes appended one by one took 1,560 instructions, a twentieth of a whole put.
+    /// Appends the header as field 1, its number in every response. It uses a single append,
+    /// because appending 40 bytes one by one took 1,560 instructions, a twentieth of a whole put.
     public func appendField(to out: inout [UInt8]) {
         FieldRoom.append(byteCount: fieldSize, to: &out) { room in writeField(to: &room) }
     }
 
-    /// The same where more follows in one piece with it.
+    /// Writes the header as field 1 of a response that is encoded in a single append.
     @inline(__always)
     func writeField(to room: inout FieldRoom) {
         room.writeHead(1, size: encodedSize)

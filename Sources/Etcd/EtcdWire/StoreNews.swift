@@ -1,7 +1,7 @@
-// What the store answers, for the parts of the server that use it as clients do.
+// Response decoding, for the parts of the server that use the store as a client would.
 
 extension KeyValue {
-    /// Reads a `mvccpb.KeyValue`; byte fields are slices of it.
+    /// Decodes a `mvccpb.KeyValue`. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         self.init(key: [], value: [], numbers: KeyValueNumbers())
         var reader = WireReader(bytes)
@@ -19,18 +19,19 @@ extension KeyValue {
     }
 }
 
-/// What a transaction answered.
+/// The parts of a transaction's response that the server's internal clients need.
 public struct TxnAnswer: Equatable, Sendable {
-    /// The header's message, to be handed on.
+    /// The encoded response header, for use in another response.
     public private(set) var header: ArraySlice<UInt8> = []
     /// The store's revision.
     public private(set) var revision: Int64 = 0
-    /// Whether all conditions held.
+    /// Whether all comparisons were true.
     public private(set) var succeeded = false
-    /// The key-values that each operation read, in their order; none for one that reads nothing.
+    /// The key-values that each operation read, in operation order; empty for other operations than
+    /// ranges.
     public private(set) var keyValues: [[KeyValue]] = []
 
-    /// Reads an `etcdserverpb.TxnResponse` without transactions inside.
+    /// Decodes an `etcdserverpb.TxnResponse` that has no nested transactions.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -54,7 +55,7 @@ public struct TxnAnswer: Equatable, Sendable {
         return 0
     }
 
-    /// Of a `ResponseOp`: those of a range.
+    /// Returns the key-values of a `ResponseOp` if it is a range response.
     private static func keyValues(
         in operation: ArraySlice<UInt8>
     ) throws(WireError) -> [KeyValue] {
@@ -79,7 +80,7 @@ public struct TxnAnswer: Equatable, Sendable {
 }
 
 extension WatchResponse {
-    /// Whether a message on a watch stream brings changes, or the end of the watch.
+    /// Returns whether an encoded watch response has events or cancels the watch.
     public static func isNews(_ message: [UInt8]) -> Bool {
         var reader = WireReader(message[...])
         while let tag = try? reader.nextTag() {

@@ -2,18 +2,18 @@
 public struct Compare: Equatable, Sendable {
     /// How the key's value relates to the operand (`etcdserverpb.Compare.CompareResult`).
     public enum Result: Equatable, Sendable {
-        /// The two are equal.
+        /// The target equals the operand.
         case equal
-        /// The key's is greater.
+        /// The target is greater than the operand.
         case greater
-        /// The key's is less.
+        /// The target is less than the operand.
         case less
-        /// The two differ.
+        /// The target differs from the operand.
         case notEqual
-        /// A number that this version does not know.
+        /// An enum value that this release does not define.
         case unrecognized(Int32)
 
-        /// The meaning of a number on the wire.
+        /// Creates a relation from its protobuf enum value.
         public init(rawValue: Int32) {
             switch rawValue {
             case 0: self = .equal
@@ -24,7 +24,7 @@ public struct Compare: Equatable, Sendable {
             }
         }
 
-        /// The number on the wire.
+        /// The protobuf enum value.
         public var rawValue: Int32 {
             switch self {
             case .equal: 0
@@ -36,7 +36,7 @@ public struct Compare: Equatable, Sendable {
         }
     }
 
-    /// What is compared (`etcdserverpb.Compare.CompareTarget`).
+    /// The field of the key-value to compare (`etcdserverpb.Compare.CompareTarget`).
     public enum Target: Equatable, Sendable {
         /// Number of changes since creation.
         case version
@@ -46,12 +46,12 @@ public struct Compare: Equatable, Sendable {
         case mod
         /// Value, bytewise.
         case value
-        /// Lease id.
+        /// The ID of the attached lease.
         case lease
-        /// A number that this version does not know.
+        /// An enum value that this release does not define.
         case unrecognized(Int32)
 
-        /// The meaning of a number on the wire.
+        /// Creates a target from its protobuf enum value.
         public init(rawValue: Int32) {
             switch rawValue {
             case 0: self = .version
@@ -63,7 +63,7 @@ public struct Compare: Equatable, Sendable {
             }
         }
 
-        /// The number on the wire.
+        /// The protobuf enum value.
         public var rawValue: Int32 {
             switch self {
             case .version: 0
@@ -76,38 +76,38 @@ public struct Compare: Equatable, Sendable {
         }
     }
 
-    /// What the key is compared with (the oneof `target_union`). It should fit the target; where it
-    /// does not, the target is compared with zero or the empty value.
+    /// The value to compare the target with (the oneof `target_union`). If its case does not match
+    /// the target, the target is compared with zero or the empty value.
     public enum Operand: Equatable, Sendable {
-        /// Not given.
+        /// The request has no operand.
         case none
-        /// For target `version`.
+        /// The operand for the target `version`.
         case version(Int64)
-        /// For target `create`.
+        /// The operand for the target `create`.
         case createRevision(Int64)
-        /// For target `mod`.
+        /// The operand for the target `mod`.
         case modRevision(Int64)
-        /// For target `value`.
+        /// The operand for the target `value`.
         case value(ArraySlice<UInt8>)
-        /// For target `lease`.
+        /// The operand for the target `lease`.
         case lease(Int64)
     }
 
     /// The relation that must hold.
     public var result: Result = .equal
-    /// What is compared.
+    /// The field of the key-value to compare.
     public var target: Target = .version
     /// The key, or the first key of the range.
     public var key: ArraySlice<UInt8> = []
-    /// What it is compared with.
+    /// The value to compare the target with.
     public var operand: Operand = .none
-    /// Empty: one key. Otherwise the condition must hold for every key of the range.
+    /// The end of the range; empty for a single key. The condition must hold for every key in it.
     public var rangeEnd: ArraySlice<UInt8> = []
 
-    /// A condition on nothing yet.
+    /// Creates an empty comparison.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -126,7 +126,7 @@ public struct Compare: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         let operandSize =
             switch operand {
@@ -142,7 +142,7 @@ public struct Compare: Equatable, Sendable {
             + WireWriter.bytesSize(64, count: rangeEnd.count)
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendEnum(1, result.rawValue, to: &out)
         WireWriter.appendEnum(2, target.rawValue, to: &out)
@@ -171,7 +171,7 @@ public struct Compare: Equatable, Sendable {
 ///
 /// Indirect, so that a list of small operations costs memory in proportion to its bytes.
 public indirect enum RequestOperation: Equatable, Sendable {
-    /// No operation was given, or one of a kind that this version does not know.
+    /// The operation is absent, or of a kind that this release does not define.
     case empty
     /// Reads keys.
     case range(RangeRequest)
@@ -179,7 +179,7 @@ public indirect enum RequestOperation: Equatable, Sendable {
     case put(PutRequest)
     /// Deletes keys.
     case deleteRange(DeleteRangeRequest)
-    /// A transaction inside the transaction.
+    /// Runs a nested transaction.
     case txn(TxnRequest)
 
     init(
@@ -202,7 +202,7 @@ public indirect enum RequestOperation: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         switch self {
         case .empty: 0
@@ -213,7 +213,7 @@ public indirect enum RequestOperation: Equatable, Sendable {
         }
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         switch self {
         case .empty: break
@@ -236,17 +236,18 @@ public indirect enum RequestOperation: Equatable, Sendable {
 
 /// `etcdserverpb.TxnRequest`, read in place.
 public struct TxnRequest: Equatable, Sendable {
-    /// Levels of transactions inside each other that are read. The operation limit takes at least
-    /// one from each level, so with the default limit of 128 no valid request is deeper.
+    /// The maximum nesting depth of transactions that the decoder accepts. Each level consumes at
+    /// least one of the operation limit, so no valid request is deeper under the default of 128.
     public static let maximumNestingDepth = 128
-    /// Compares and operations of all levels together that are read. It bounds the memory that a
-    /// message of tiny elements can claim and lies far above any sensible operation limit.
+    /// The maximum number of comparisons and operations, across all levels, that the decoder
+    /// accepts. It bounds the memory for a message of tiny elements, and is far above any sensible
+    /// operation limit.
     public static let maximumElementCount = 65_536
 
-    /// Room for so many is made at once.
+    /// The initial capacity of the `success` list.
     private static let usualOperations = 4
 
-    /// What a message may still contain while it is read.
+    /// The nesting depth and element count that remain during decoding.
     struct Budget {
         var depth = TxnRequest.maximumNestingDepth
         var elements = TxnRequest.maximumElementCount
@@ -259,18 +260,18 @@ public struct TxnRequest: Equatable, Sendable {
 
     /// The conditions; all must hold for success.
     public var compare: [Compare] = []
-    /// Run when every condition holds.
+    /// The operations to run if all conditions hold.
     public var success: [RequestOperation] = []
-    /// Run when one does not hold.
+    /// The operations to run if any condition fails.
     public var failure: [RequestOperation] = []
 
-    /// A transaction of nothing yet.
+    /// Creates an empty transaction.
     public init() {}
 
-    /// One that does the same as a put.
+    /// Creates a transaction that is equivalent to a single put.
     public init(_ put: PutRequest) { success = [.put(put)] }
 
-    /// Visits each put and each deletion, whichever branch runs, also those of transactions within.
+    /// Visits every put and deletion of both branches, including those of nested transactions.
     public func forEachWrite<Failure: Error>(
         _ visit: (RequestOperation) throws(Failure) -> Void
     ) throws(Failure) {
@@ -283,7 +284,7 @@ public struct TxnRequest: Equatable, Sendable {
         }
     }
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var budget = Budget()
         var reader = WireReader(bytes)
@@ -319,7 +320,7 @@ public struct TxnRequest: Equatable, Sendable {
         }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         var size = 0
         for element in compare {
@@ -334,7 +335,7 @@ public struct TxnRequest: Equatable, Sendable {
         return size
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         for element in compare {
             WireWriter.appendMessageHead(1, size: element.encodedSize, to: &out)

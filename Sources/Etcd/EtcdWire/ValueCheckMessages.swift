@@ -1,17 +1,17 @@
-/// `martletpb.CheckValuesRequest`: values that somebody might write.
+/// `martletpb.CheckValuesRequest`: values to validate without writing them.
 public struct ValueCheckRequest: Equatable, Sendable {
     /// A value with its key.
     public struct Pair: Equatable, Sendable {
-        /// The key.
+        /// The key, which selects the validation rule.
         public var key: ArraySlice<UInt8> = []
-        /// The value.
+        /// The value to validate.
         public var value: ArraySlice<UInt8> = []
     }
 
-    /// What is asked about.
+    /// The keys and values to validate.
     public var pairs: [Pair] = []
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -25,7 +25,7 @@ public struct ValueCheckRequest: Equatable, Sendable {
 }
 
 extension ValueCheckRequest.Pair {
-    /// Reads a `mvccpb.KeyValue`, whose numbers don't matter here.
+    /// Decodes the key and value of a `mvccpb.KeyValue`, and ignores its other fields.
     fileprivate init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -38,16 +38,16 @@ extension ValueCheckRequest.Pair {
     }
 }
 
-/// `martletpb.CheckValuesResponse`: which of them would be refused.
+/// `martletpb.CheckValuesResponse`: the values that failed validation.
 public struct ValueCheckResponse {
     private var message: [UInt8]
-    /// Values that were looked at, from the first one on.
+    /// The number of values validated so far, in request order.
     private var checkedCount = 0
 
-    /// Begins an answer that has the header already.
+    /// Starts a response with its encoded header.
     public init(header: [UInt8]) { message = header }
 
-    /// Notes what was found of the next value: why it would be refused, or nil.
+    /// Records the result for the next value: the reason for its rejection, or nil if it is valid.
     public mutating func add(_ pair: ValueCheckRequest.Pair, refusedBecause reason: String?) {
         checkedCount += 1
         guard let reason else { return }
@@ -57,7 +57,7 @@ public struct ValueCheckResponse {
         WireWriter.endMessage(open, to: &message)
     }
 
-    /// The whole message.
+    /// Returns the complete encoded message.
     public func encode() -> [UInt8] {
         var whole = message
         WireWriter.appendInt64(3, Int64(checkedCount), to: &whole)

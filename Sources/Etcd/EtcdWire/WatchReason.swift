@@ -1,13 +1,13 @@
-/// Why a watch may not go on, as etcd writes it into `cancel_reason`: as Go prints a status. Go's client
-/// compares the whole text to find out that it needs a new token.
+/// Conversion to and from a watch's `cancel_reason`, which etcd formats as Go prints a gRPC status.
+/// The Go client compares the whole string to detect that it needs a new token.
 extension EtcdError {
     private static let opening = "rpc error: code = "
     private static let middle = " desc = "
 
-    /// The error as the reason of a watch's end.
+    /// The error formatted as a `cancel_reason`.
     public var watchReason: String { Self.opening + code.name + Self.middle + message }
 
-    /// The error that a reason tells of; nil if the reason is a text of another kind.
+    /// Parses a `cancel_reason`; fails if it is not a formatted gRPC status.
     public init?(watchReason: String) {
         guard watchReason.hasPrefix(Self.opening) else { return nil }
         let rest = watchReason.dropFirst(Self.opening.count)

@@ -1,17 +1,17 @@
-/// Event kinds a watch leaves out (`etcdserverpb.WatchCreateRequest.FilterType`, as a set: order,
-/// repetition and unknown numbers mean nothing).
+/// The event kinds that a watch omits (`etcdserverpb.WatchCreateRequest.FilterType`). As a set, it
+/// ignores order, repetition and unknown values.
 public struct WatchFilters: OptionSet, Equatable, Sendable {
-    /// Bit n stands for filter number n; only the bits of known filters are kept.
+    /// The bit mask, in which bit n represents filter n.
     public let rawValue: UInt8
 
-    /// A set from its bits.
+    /// Creates a set from a bit mask, dropping the bits of unknown filters.
     public init(rawValue: UInt8) {
         self.rawValue = rawValue & 0b11
     }
 
-    /// Leave out puts.
+    /// Omits put events.
     public static let noPut = WatchFilters(rawValue: 1 << 0)
-    /// Leave out deletes.
+    /// Omits delete events.
     public static let noDelete = WatchFilters(rawValue: 1 << 1)
 
     init(number: UInt64) {
@@ -27,25 +27,25 @@ public struct WatchFilters: OptionSet, Equatable, Sendable {
 public struct WatchCreateRequest: Equatable, Sendable {
     /// The key, or the first key of the range.
     public var key: ArraySlice<UInt8> = []
-    /// Empty: one key. `\0`: every key from `key` on. Otherwise the first key behind the range.
+    /// The exclusive end of the range. Empty selects only `key`, and `\0` all keys from `key` on.
     public var rangeEnd: ArraySlice<UInt8> = []
     /// The first revision to report; 0 means from now on.
     public var startRevision: Int64 = 0
-    /// Send an empty response now and then while nothing happens.
+    /// Whether to send periodic progress notifications while there are no events.
     public var progressNotify = false
-    /// Event kinds to leave out.
+    /// The event kinds to omit.
     public var filters: WatchFilters = []
-    /// Attach the key-value as it was before each event.
+    /// Whether each event includes the previous key-value.
     public var prevKV = false
-    /// The wished watch id; 0 lets the server choose.
+    /// The requested watch ID; with 0, the server chooses one.
     public var watchID: Int64 = 0
-    /// One revision's events may be split over several responses.
+    /// Whether the events of one revision may be split across several responses.
     public var fragment = false
 
-    /// A request for nothing yet.
+    /// Creates an empty request.
     public init() {}
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
@@ -63,7 +63,7 @@ public struct WatchCreateRequest: Equatable, Sendable {
         }
     }
 
-    /// A repeated enum arrives packed into one field or as one field each; both are valid.
+    /// Reads filters in either valid encoding of a repeated enum: packed, or one field per value.
     private static func readFilters(
         _ tag: WireTag, from reader: inout WireReader
     ) throws(WireError) -> WatchFilters {
@@ -78,7 +78,7 @@ public struct WatchCreateRequest: Equatable, Sendable {
 
     private var filterCount: Int { filters.rawValue.nonzeroBitCount }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         WireWriter.bytesSize(1, count: key.count) + WireWriter.bytesSize(2, count: rangeEnd.count)
             + WireWriter.int64Size(3, startRevision) + WireWriter.boolSize(4, progressNotify)
@@ -87,7 +87,7 @@ public struct WatchCreateRequest: Equatable, Sendable {
             + WireWriter.boolSize(8, fragment)
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         WireWriter.appendBytes(1, key, to: &out)
         WireWriter.appendBytes(2, rangeEnd, to: &out)
@@ -106,16 +106,16 @@ public struct WatchCreateRequest: Equatable, Sendable {
 
 /// `etcdserverpb.WatchRequest`, read in place: one message of a watch stream.
 public enum WatchRequest: Equatable, Sendable {
-    /// Nothing was asked, or something that this version does not know.
+    /// The request is empty, or of a kind that this release does not define.
     case empty
-    /// Start a watch.
+    /// Creates a watch.
     case create(WatchCreateRequest)
-    /// End the watch with this id.
+    /// Cancels the watch with this ID.
     case cancel(watchID: Int64)
-    /// Report how far the stream's watches have come.
+    /// Requests a progress notification for the stream's watches.
     case progress
 
-    /// Reads a whole message; byte fields are slices of it.
+    /// Decodes a message. Byte fields are slices of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(WireError) {
         self = .empty
         var reader = WireReader(bytes)
@@ -149,7 +149,7 @@ public enum WatchRequest: Equatable, Sendable {
         while let tag = try reader.nextTag() { try reader.skip(tag) }
     }
 
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     public var encodedSize: Int {
         switch self {
         case .empty: 0
@@ -160,7 +160,7 @@ public enum WatchRequest: Equatable, Sendable {
         }
     }
 
-    /// Appends the message.
+    /// Appends the encoded message.
     public func encode(into out: inout [UInt8]) {
         switch self {
         case .empty: break

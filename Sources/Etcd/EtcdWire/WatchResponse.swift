@@ -1,25 +1,26 @@
 /// `etcdserverpb.WatchResponse`. Events are encoded once per revision with `appendEvent` into a
 /// buffer of their own, which every watcher's response then shares as its last part.
 public struct WatchResponse: Equatable, Sendable {
-    /// The watch that the response belongs to; -1 for a stream's progress or a refused create.
+    /// The watch that the response belongs to; -1 for a stream's progress notification or a
+    /// rejected create request.
     public var watchID: Int64 = 0
-    /// Answers a create request.
+    /// Whether this is the response to a create request.
     public var created = false
-    /// The watch is over.
+    /// Whether the watch has been canceled.
     public var canceled = false
-    /// When a watch is canceled because its start was compacted: the compacted revision.
+    /// The compacted revision, if the watch was canceled because its start revision was compacted.
     public var compactRevision: Int64 = 0
     /// Why the watch was canceled.
     public var cancelReason = ""
     /// More events of the same revision follow in the next response.
     public var fragment = false
 
-    /// A response that says nothing yet.
+    /// Creates an empty response for a watch.
     public init(watchID: Int64 = 0) {
         self.watchID = watchID
     }
 
-    /// Bytes that `encode` appends.
+    /// Returns the number of bytes that `encode` appends.
     public func encodedSize(_ header: ResponseHeader, eventsSize: Int) -> Int {
         header.fieldSize + WireWriter.int64Size(2, watchID)
             + WireWriter.boolSize(3, created) + WireWriter.boolSize(4, canceled)
@@ -28,7 +29,7 @@ public struct WatchResponse: Equatable, Sendable {
             + WireWriter.boolSize(7, fragment) + eventsSize
     }
 
-    /// Appends the message; `events` is what `appendEvent` made, possibly empty.
+    /// Appends the encoded message. `events` is the output of `appendEvent`, and may be empty.
     public func encode(
         _ header: ResponseHeader, events: UnsafeRawBufferPointer, into out: inout [UInt8]
     ) {
@@ -50,9 +51,8 @@ public struct WatchResponse: Equatable, Sendable {
         case delete = 1
     }
 
-    /// Starts one element of `events`: append its key-value with `WireWriter.appendKeyValue(2, …)`
-    /// and, when it is wanted and known, the one before with field 3; then
-    /// `WireWriter.endMessage`.
+    /// Starts one element of `events`. Append its key-value with `WireWriter.appendKeyValue(2, …)`
+    /// and optionally the previous key-value as field 3, then call `WireWriter.endMessage`.
     @inlinable
     public static func beginEvent(
         _ kind: EventKind, to out: inout [UInt8]

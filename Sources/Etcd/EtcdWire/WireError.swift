@@ -1,4 +1,4 @@
-/// Why bytes are not the protobuf message they should be. The sender's fault, never ours.
+/// An error in the protobuf encoding of a received message. It is always the sender's fault.
 public enum WireError: Error, Equatable, Sendable {
     /// The message ends inside a field.
     case truncated
@@ -14,7 +14,8 @@ public enum WireError: Error, Equatable, Sendable {
     case nestedTooDeeply
     /// A message has more repeated elements than its type's bound.
     case tooManyElements
-    /// A field comes again, or behind one with a higher number, and the reader needs them in order.
+    /// A field is repeated or follows one with a higher number, and the reader requires ascending
+    /// order.
     case outOfOrder(fieldNumber: UInt32)
 }
 
@@ -32,7 +33,7 @@ public enum WireType: UInt8, Sendable {
 
 /// A field number and its wire type, as they precede every field.
 public struct WireTag: Equatable, Sendable {
-    /// 1 ... 2^29 - 1.
+    /// The field number, from 1 to 2^29 - 1.
     public let fieldNumber: UInt32
     /// How the field's value is encoded.
     public let wireType: WireType

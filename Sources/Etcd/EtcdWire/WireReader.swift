@@ -17,7 +17,7 @@ public struct WireReader: Sendable {
         self.end = bytes.endIndex
     }
 
-    /// True when every field of the message it is in has been read.
+    /// Whether all fields of the current message have been read.
     @inlinable
     public var isAtEnd: Bool { position == end }
 
@@ -37,14 +37,14 @@ public struct WireReader: Sendable {
         return WireTag(fieldNumber: UInt32(truncatingIfNeeded: raw >> 3), wireType: wireType)
     }
 
-    /// One base-128 integer of at most 64 bits.
+    /// Reads a varint of at most 64 bits.
     @inlinable
     public mutating func varint() throws(WireError) -> UInt64 {
         guard position < end else { throw .truncated }
         let first = bytes[position]
         position += 1
         if first < 0x80 { return UInt64(first) }
-        // Lengths of values and operations take two bytes.
+        // Fast path for two bytes, the typical length of a value or an operation.
         if position < end {
             let second = bytes[position]
             if second < 0x80 {
@@ -72,24 +72,25 @@ public struct WireReader: Sendable {
         }
     }
 
-    /// The rest of an integer of nine bytes at most, if it and what follows it in the message are
-    /// eight at least. Byte by byte an id takes half of what the request does.
+    /// Decodes the rest of a varint of at most nine bytes with one load. Returns nil if the varint
+    /// is longer or fewer than eight bytes remain. Decoding an ID byte by byte takes half of a
+    /// request's decoding time.
     private mutating func varintRest() -> UInt64? {
         guard end - position >= 8 else { return nil }
         let offset = position - bytes.startIndex
         let next = bytes.withUnsafeBytes { $0.integer(UInt64.self, at: offset) }
-        // The high bit is missing from the last byte.
+        // The last byte is the first one without the continuation bit.
         let last = ~next & 0x8080_8080_8080_8080
         guard last != 0 else { return nil }
         position += last.trailingZeroBitCount / 8 + 1
-        // Neighbours move together until all groups of seven bits are one number.
+        // Merge adjacent groups of seven bits until they form one integer.
         var value = next & (last ^ (last - 1)) & 0x7f7f_7f7f_7f7f_7f7f
         value = value & 0x007f_007f_007f_007f | (value & 0x7f00_7f00_7f00_7f00) >> 1
         value = value & 0x0000_3fff_0000_3fff | (value & 0x3fff_0000_3fff_0000) >> 2
         return value & 0x0fff_ffff | (value & 0x0fff_ffff_0000_0000) >> 4
     }
 
-    /// Where the length-prefixed bytes at this position stand.
+    /// Reads a length prefix, skips the content and returns its range.
     @inlinable
     mutating func lengthDelimitedRange() throws(WireError) -> Range<Int> {
         let length = try varint()
@@ -105,7 +106,7 @@ public struct WireReader: Sendable {
         bytes[try readRange(tag)]
     }
 
-    /// Where the value of a bytes, string or message field stands in the message.
+    /// Reads a bytes, string or message field and returns the range of its value in the message.
     @inlinable
     public mutating func readRange(_ tag: WireTag) throws(WireError) -> Range<Int> {
         guard tag.wireType == .lengthDelimited else {
@@ -114,8 +115,8 @@ public struct WireReader: Sendable {
         return try lengthDelimitedRange()
     }
 
-    /// The value of a message field, which `read` reads completely from this reader, narrowed to it.
-    /// A reader of its own for each of a transaction's operations would count two references more.
+    /// Decodes a nested message by narrowing this reader to it; `read` must consume it completely.
+    /// A separate reader for each operation of a transaction would cost two more retains.
     @inline(__always)
     mutating func readMessage<Message>(
         _ tag: WireTag, _ read: (inout WireReader) throws(WireError) -> Message
@@ -125,7 +126,7 @@ public struct WireReader: Sendable {
         position = range.lowerBound
         end = range.upperBound
         let message = try read(&self)
-        precondition(isAtEnd, "a message is read completely")
+        precondition(isAtEnd, "a nested message was not read completely")
         end = outerEnd
         return message
     }
@@ -143,7 +144,7 @@ public struct WireReader: Sendable {
         Int64(bitPattern: try readUInt64(tag))
     }
 
-    /// The value of an enum field; open, as proto3 enumerations are.
+    /// Reads an enum field. Unknown values are accepted, because proto3 enums are open.
     @inlinable
     public mutating func readEnum(_ tag: WireTag) throws(WireError) -> Int32 {
         Int32(truncatingIfNeeded: try readUInt64(tag))
@@ -155,7 +156,7 @@ public struct WireReader: Sendable {
         try readUInt64(tag) != 0
     }
 
-    /// Passes over the value of a field that the reader does not know.
+    /// Skips the value of an unknown field.
     @inlinable
     public mutating func skip(_ tag: WireTag) throws(WireError) {
         switch tag.wireType {

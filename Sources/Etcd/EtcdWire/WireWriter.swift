@@ -1,10 +1,10 @@
 /// Appends protobuf fields to a byte array that the caller owns.
 ///
-/// Scalar and bytes fields follow proto3: a zero or empty value is omitted. Where it must be
-/// present (members of a oneof, elements of a list) the name says `Present`. The `size` functions
-/// return exactly what the `append` function of the same name appends.
+/// Scalar and bytes fields follow proto3: a zero or empty value is omitted. Functions with
+/// `Present` in their name always write the field, as oneof members and list elements require. Each
+/// `size` function returns exactly the number of bytes that its `append` function appends.
 public enum WireWriter {
-    /// Bytes that a varint takes: 1 ... 10.
+    /// Returns the encoded size of a varint: 1 to 10 bytes.
     @inlinable
     public static func varintSize(_ value: UInt64) -> Int {
         // Seven payload bits a byte: ⌈bits / 7⌉ for bits ≥ 1, by multiplication.
@@ -12,13 +12,13 @@ public enum WireWriter {
         return (bits * 9 + 64) >> 6
     }
 
-    /// Bytes that the tag of a field takes.
+    /// Returns the encoded size of a field's tag.
     @inlinable
     public static func tagSize(_ field: UInt32) -> Int {
         varintSize(UInt64(field) << 3)
     }
 
-    /// Appends a base-128 integer.
+    /// Appends a varint.
     @inlinable
     public static func appendVarint(_ value: UInt64, to out: inout [UInt8]) {
         if value < 0x80 {
@@ -28,7 +28,8 @@ public enum WireWriter {
         }
     }
 
-    /// Written aside and appended once: each `append` checks the array anew.
+    /// Encodes into a temporary buffer and appends once, because each `append` checks the array's
+    /// uniqueness and capacity.
     @usableFromInline
     static func appendLongVarint(_ value: UInt64, to out: inout [UInt8]) {
         withUnsafeTemporaryAllocation(byteCount: 10, alignment: 1) { room in
@@ -37,7 +38,7 @@ public enum WireWriter {
         }
     }
 
-    /// Stores a base-128 integer in room for ten bytes; returns where it ends.
+    /// Stores a varint at `start`, where ten bytes must be available. Returns its end offset.
     static func store(
         _ value: UInt64, in room: UnsafeMutableRawBufferPointer, at start: Int
     ) -> Int {
@@ -60,7 +61,7 @@ public enum WireWriter {
 
     // MARK: Integers
 
-    /// Size of `appendUInt64`.
+    /// Returns the number of bytes that `appendUInt64` appends.
     @inlinable
     public static func uint64Size(_ field: UInt32, _ value: UInt64) -> Int {
         value == 0 ? 0 : tagSize(field) + varintSize(value)
@@ -73,7 +74,7 @@ public enum WireWriter {
         appendPresentUInt64(field, value, to: &out)
     }
 
-    /// Size of `appendPresentUInt64`.
+    /// Returns the number of bytes that `appendPresentUInt64` appends.
     @inlinable
     public static func presentUInt64Size(_ field: UInt32, _ value: UInt64) -> Int {
         tagSize(field) + varintSize(value)
@@ -94,7 +95,7 @@ public enum WireWriter {
         withUnsafeBytes(of: value.littleEndian) { out.append(contentsOf: $0) }
     }
 
-    /// Size of `appendInt64`.
+    /// Returns the number of bytes that `appendInt64` appends.
     @inlinable
     public static func int64Size(_ field: UInt32, _ value: Int64) -> Int {
         uint64Size(field, UInt64(bitPattern: value))
@@ -106,7 +107,7 @@ public enum WireWriter {
         appendUInt64(field, UInt64(bitPattern: value), to: &out)
     }
 
-    /// Size of `appendEnum`.
+    /// Returns the number of bytes that `appendEnum` appends.
     @inlinable
     public static func enumSize(_ field: UInt32, _ value: Int32) -> Int {
         int64Size(field, Int64(value))
@@ -118,7 +119,7 @@ public enum WireWriter {
         appendInt64(field, Int64(value), to: &out)
     }
 
-    /// Size of `appendBool`.
+    /// Returns the number of bytes that `appendBool` appends.
     @inlinable
     public static func boolSize(_ field: UInt32, _ value: Bool) -> Int {
         value ? tagSize(field) + 1 : 0
@@ -132,13 +133,13 @@ public enum WireWriter {
 
     // MARK: Bytes
 
-    /// Size of `appendBytes` for that many bytes.
+    /// Returns the number of bytes that `appendBytes` appends for a value of `count` bytes.
     @inlinable
     public static func bytesSize(_ field: UInt32, count: Int) -> Int {
         count == 0 ? 0 : presentBytesSize(field, count: count)
     }
 
-    /// Size of `appendPresentBytes` for that many bytes; also of a nested message of that size.
+    /// Returns the size of a length-delimited field with `count` bytes of content, even if empty.
     @inlinable
     public static func presentBytesSize(_ field: UInt32, count: Int) -> Int {
         tagSize(field) + varintSize(UInt64(count)) + count
@@ -188,7 +189,7 @@ public enum WireWriter {
         appendVarint(UInt64(size), to: &out)
     }
 
-    /// The place of a nested message whose size is not known yet.
+    /// The position of a nested message whose size is not known yet.
     public struct OpenMessage: Sendable {
         @usableFromInline let bodyStart: Int
 
@@ -200,8 +201,8 @@ public enum WireWriter {
 
     /// Starts a nested message of unknown size. Append its fields, then call `endMessage`.
     ///
-    /// One byte is reserved for the length; a body of 128 bytes or more moves up when it ends.
-    /// That one move costs less than computing sizes beforehand for what is found while walking.
+    /// One byte is reserved for the length, so `endMessage` shifts a body of 128 bytes or more.
+    /// That shift costs less than a separate pass to compute the size of a scan's results.
     @inlinable
     public static func beginMessage(_ field: UInt32, to out: inout [UInt8]) -> OpenMessage {
         appendTag(field, .lengthDelimited, to: &out)
@@ -225,8 +226,8 @@ public enum WireWriter {
     static func widenLength(size: Int, bodyStart: Int, in out: inout [UInt8]) {
         let extra = varintSize(UInt64(size)) - 1
         out.append(contentsOf: repeatElement(0, count: extra))
-        // The body lies at the end of `out`, which has just grown by `extra`: both slices are in
-        // bounds, and `copyMemory` may overlap.
+        // The body is at the end of `out`, which has just grown by `extra`, so both slices are in
+        // bounds. `copyMemory` allows them to overlap.
         out.withUnsafeMutableBytes { buffer in
             let body = UnsafeMutableRawBufferPointer(
                 rebasing: buffer[(bodyStart + extra)..<(bodyStart + extra + size)])

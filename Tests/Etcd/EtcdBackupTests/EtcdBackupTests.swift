@@ -6,7 +6,7 @@ import Testing
 
 @testable import EtcdBackup
 
-/// What is left of a backup when all changes in it were made.
+/// The keys and leases that remain after replaying all changes of a backup.
 private struct Content {
     var keys: [[UInt8]: KeyValue] = [:]
     var leases: [Int64: Int64] = [:]
@@ -32,10 +32,10 @@ private struct Content {
     }
 }
 
-@Suite("Backups of etcd", .needs(.xz))
+@Suite("Reading etcd backups", .needs(.xz))
 struct EtcdBackupTests {
-    /// Made by etcd 3.5.1 and 3.6.14 with their own `etcdctl snapshot save`; the JSON beside each says what
-    /// that version's own restore brought back.
+    /// Snapshots saved by `etcdctl snapshot save` of etcd 3.5.1 and 3.6.14. The JSON next to each
+    /// lists what that version's own restore produced.
     private static let samples: [String: Data] = {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("etcd-samples-\(UUID().uuidString)")
@@ -76,7 +76,7 @@ struct EtcdBackupTests {
         var users: [String: [String]]
     }
 
-    @Test("hold what etcd's own restore brings back", arguments: ["3.5", "3.6"])
+    @Test("a sample backup yields the same data as etcd's own restore", arguments: ["3.5", "3.6"])
     func samples(version: String) throws {
         let bytes = [UInt8](try #require(Self.samples["\(version).db"]))
         let decoder = JSONDecoder()
@@ -103,7 +103,9 @@ struct EtcdBackupTests {
         #expect(content.summary.isAuthEnabled)
     }
 
-    @Test("are cut short wherever they end", arguments: [4_096, 150_000, 249_855])
+    @Test(
+        "a truncated backup is reported with its actual and expected size",
+        arguments: [4_096, 150_000, 249_855])
     func cut(byteCount: Int) throws {
         let bytes = [UInt8](try #require(Self.samples["3.5.db"]))
         #expect(throws: EtcdBackupError.truncated(byteCount: byteCount, expected: 249_856)) {
@@ -111,7 +113,8 @@ struct EtcdBackupTests {
         }
     }
 
-    @Test("of every shape are read", arguments: [nil, 0, 5])
+    @Test(
+        "a backup is read with no free list, an empty one or a filled one", arguments: [nil, 0, 5])
     func shapes(freePages: Int?) throws {
         let content = try Content(BoltImage.backup(freePages: freePages))
         #expect(
@@ -123,7 +126,7 @@ struct EtcdBackupTests {
         #expect(content.summary.revision == 9)
     }
 
-    @Test("need one of their two meta pages")
+    @Test("one valid meta page is enough, and a backup without any is rejected")
     func metaPages() throws {
         let whole = BoltImage.backup()
         for damaged in 0...1 {
@@ -134,11 +137,11 @@ struct EtcdBackupTests {
         var bytes = whole
         for page in 0...1 { bytes[page * BoltImage.pageBytes + 40] ^= 1 }
         let error = EtcdBackupError.damaged(
-            offset: 0, reason: "a meta page doesn't match its checksum")
+            offset: 0, reason: "a meta page does not match its checksum")
         #expect(throws: error) { try Content(bytes) }
     }
 
-    /// A number written over what stands at a place of a page.
+    /// An integer that overwrites the bytes at an offset of a page.
     struct Change: Sendable {
         let page: Int
         let offset: Int
@@ -159,40 +162,41 @@ struct EtcdBackupTests {
         }
     }
 
-    /// Page 4 is the first leaf of the keys (with 5 to 7, for the value in it), page 10 their branch.
+    /// Page 4 is the first leaf of the keys, with overflow pages 5 to 7, and page 10 is their
+    /// branch.
     @Test(
-        "name what is wrong in them, and where",
+        "a damaged backup's error names the cause and the offset",
         arguments: [
             (Change(10, 16 + 8, 999), "page 999 of"), (Change(10, 16 + 8, 10), "is used twice"),
             (Change(10, 16 + 8, 8), "is used twice"), (Change(10, 16 + 8, 1), "page 1 of"),
             (Change(10, 10, 500, byteCount: 2), "page 95 of"),
-            (Change(10, 8, 4, byteCount: 2), "no part of a tree"),
-            (Change(10, 0, 3), "page 10 isn't there"),
-            (Change(10, 12, 70_000, byteCount: 4), "reaches beyond the last one"),
-            (Change(4, 16 + 4, 60_000, byteCount: 4), "reaches beyond its page"),
-            (Change(4, 16 + 12, 1 << 31, byteCount: 4), "reaches beyond its page"),
-            (Change(4, 16, 1, byteCount: 4), "a bucket stands in another"),
+            (Change(10, 8, 4, byteCount: 2), "not a valid tree node"),
+            (Change(10, 0, 3), "page 10 has a wrong page ID"),
+            (Change(10, 12, 70_000, byteCount: 4), "extends beyond the last page"),
+            (Change(4, 16 + 4, 60_000, byteCount: 4), "extends beyond its page"),
+            (Change(4, 16 + 12, 1 << 31, byteCount: 4), "extends beyond its page"),
+            (Change(4, 16, 1, byteCount: 4), "unexpected nested bucket"),
         ])
     func damage(change: Change, text: String) throws {
         var bytes = BoltImage.backup()
         change.make(in: &bytes)
         do {
             _ = try Content(bytes)
-            Issue.record("nothing was found")
+            Issue.record("the damage was not detected")
         } catch {
             #expect("\(error)".contains(text) && "\(error)".contains("at byte"), "\(error)")
         }
     }
 
-    @Test("use no page that is free")
+    @Test("a backup that uses a free page is rejected")
     func freePage() throws {
         var bytes = BoltImage.backup(freePages: 2)
-        // The list's first entry becomes the page behind the free ones.
+        // Change the free list's first entry to the used page that follows the free ones.
         Change(2, 16, 5).make(in: &bytes)
         #expect(throws: EtcdBackupError.self) { try Content(bytes) }
     }
 
-    @Test("are told from other databases")
+    @Test("a file that is not an etcd database is rejected")
     func foreign() {
         #expect(throws: EtcdBackupError.foreign) {
             try Content(BoltImage.bytes([("something", [([1], [2])])]))

@@ -1,7 +1,7 @@
 import EtcdMessages
 import SwiftProtobuf
 
-/// Every message that the generator made, for the table to be held against.
+/// Every generated message type, for comparison with the field table.
 let generatedMessages: [any Message.Type] = [
     Authpb_UserAddOptions.self,
     Authpb_User.self,

@@ -4,10 +4,10 @@ import TestSupport
 @testable import EtcdJSON
 
 extension Seeded {
-    /// Where the numbers of fields begin that Martlet adds to etcd's.
+    /// The first field number of Martlet's additions to etcd's messages.
     static let firstAddition: UInt32 = 1_000
 
-    /// A message with some of etcd's fields, as an encoder would write it.
+    /// Returns a random message with some of etcd's fields, as an encoder would write it.
     mutating func message(_ name: MessageName, depth: Int = 4) -> [UInt8] {
         var out: [UInt8] = []
         var hasChoice = false
@@ -36,7 +36,7 @@ extension Seeded {
         case .uint32: WireWriter.appendPresentUInt64(number, next() >> (32 + next() % 32), to: &out)
         case .int64, .uint64: WireWriter.appendPresentUInt64(number, integer(), to: &out)
         case .enumeration(let names):
-            // One more than there are names: such a number stays one.
+            // Include one value without a name, which must be written as a number.
             let value = UInt64(below(names.count + 1))
             WireWriter.appendPresentUInt64(number, value, to: &out)
         case .message(let name):

@@ -4,8 +4,8 @@ import Testing
 
 @testable import EtcdJSON
 
-/// What people and programs send, and what they are told when it is wrong.
-@Suite("Requests in JSON")
+/// The JSON that clients may send, and the errors for invalid JSON.
+@Suite("Parsing JSON requests")
 struct RequestTests {
     private func read(_ name: MessageName, _ text: String) throws(JSONReader.Fault) -> [[UInt8]] {
         try name.messages(inJSON: Array(text.utf8), maxCount: 3)
@@ -15,7 +15,7 @@ struct RequestTests {
         try RangeRequest(decoding: try #require(try read(.rangeRequest, text).first)[...])
     }
 
-    @Test("numbers come as numbers, as strings, and as some programs write large ones")
+    @Test("integers are accepted as numbers, as strings and in exponent notation")
     func numbers() throws {
         for text in ["1000", "\"1000\"", "1e3", "10.00E+2", "\"1e+3\"", "1000.0"] {
             #expect(try range("{\"limit\":\(text)}").limit == 1_000, "\(text)")
@@ -24,14 +24,14 @@ struct RequestTests {
         #expect(try range("{\"revision\":\"9223372036854775807\"}").revision == .max)
     }
 
-    @Test("null, an empty list and an empty object are nothing") func absence() throws {
+    @Test("null, an empty list and empty input set no fields") func absence() throws {
         #expect(try read(.rangeRequest, "{\"key\":null,\"limit\":null}") == [[]])
         #expect(try read(.watchCreateRequest, "{\"filters\":[]}") == [[]])
         #expect(try read(.rangeRequest, " null ") == [[]])
         #expect(try read(.rangeRequest, " \n") == [])
     }
 
-    @Test("base64 in both alphabets, with padding and without") func base64() throws {
+    @Test("both base64 alphabets are accepted, with and without padding") func base64() throws {
         for text in ["+/8=", "-_8=", "+/8", "-_8", "+/\\r\\n8="] {
             #expect(try Array(range("{\"key\":\"\(text)\"}").key) == [0xfb, 0xff], "\(text)")
         }
@@ -42,26 +42,26 @@ struct RequestTests {
         #expect(throws: (any Error).self) { try read(.statusRequest, #"{"filler":}"#) }
     }
 
-    @Test("several messages follow each other") func several() throws {
+    @Test("consecutive messages are parsed separately") func several() throws {
         #expect(try read(.leaseKeepAliveRequest, "{\"ID\":1}{\"ID\":2}\n{}").count == 3)
     }
 
     @Test(
-        "a fault names its cause and place",
+        "an error names its cause and position",
         arguments: [
-            ("{\"key\":\"%%%\"}", "key: this isn't base64 (byte 7 of the JSON)"),
-            ("{\"key\":\"YQ=\"}", "key: this isn't base64"),
-            ("{\"key\":\"YQ==YQ==\"}", "key: this isn't base64"),
+            ("{\"key\":\"%%%\"}", "key: the value is not valid base64 (byte 7 of the JSON)"),
+            ("{\"key\":\"YQ=\"}", "key: the value is not valid base64"),
+            ("{\"key\":\"YQ==YQ==\"}", "key: the value is not valid base64"),
             ("{\"key\":1}", "key: a string belongs here, not a number"),
             ("{\"kye\":\"YQ==\"}", "kye: etcdserverpb.RangeRequest has no such field"),
-            ("{\"limit\":1.5}", "limit: this isn't a whole number from -9223372036854775808 to"),
-            ("{\"limit\":\"\"}", "limit: this isn't a whole number"),
-            ("{\"limit\":9223372036854775808}", "limit: this isn't a whole number"),
-            ("{\"limit\":1e999999999999}", "limit: this isn't a whole number"),
+            ("{\"limit\":1.5}", "limit: expected an integer from -9223372036854775808 to"),
+            ("{\"limit\":\"\"}", "limit: expected an integer"),
+            ("{\"limit\":9223372036854775808}", "limit: expected an integer"),
+            ("{\"limit\":1e999999999999}", "limit: expected an integer"),
             ("{\"limit\":01}", "limit: this isn't a number"),
-            ("{\"sort_order\":\"UP\"}", "sort_order: this is none of NONE, ASCEND, DESCEND"),
+            ("{\"sort_order\":\"UP\"}", "sort_order: expected one of NONE, ASCEND, DESCEND"),
             ("{\"serializable\":\"true\"}", "serializable: true or false belongs here"),
-            ("{\"range_end\":\"\",\"rangeEnd\":\"\"}", "rangeEnd: the field comes twice"),
+            ("{\"range_end\":\"\",\"rangeEnd\":\"\"}", "rangeEnd: the field occurs twice"),
             ("{\"key\":\"YQ==\"", "a comma or } belongs here (byte 13 of the JSON)"),
             ("{\"key\"}", "a colon belongs behind a member's name"),
             ("{\"key\":\"YQ==", "key: the string has no end (byte 7 of the JSON)"),
@@ -71,7 +71,7 @@ struct RequestTests {
             ("{\"key\":nul}", "key: null is cut off"),
             ("{\"key\":}", "key: no value begins with }"),
             ("[]", "an object belongs here, not an array"),
-            ("{} {} {} {}", "there may be 3 messages here, and more follow (byte 9 of the JSON)"),
+            ("{} {} {} {}", "expected at most 3 messages (byte 9 of the JSON)"),
             ("key=a", "no value begins with k (byte 0 of the JSON)"),
         ])
     func faults(text: String, description: String) {
@@ -83,19 +83,21 @@ struct RequestTests {
         }
     }
 
-    @Test("a fault far inside is found") func path() {
+    @Test("an error in a nested message has its full path") func path() {
         let text = "{\"success\":[{},{\"requestTxn\":{\"compare\":[{\"version\":1,\"lease\":1}]}}]}"
         do throws(JSONReader.Fault) {
             _ = try read(.txnRequest, text)
-            Issue.record("nobody minded")
+            Issue.record("the request was accepted")
         } catch {
             #expect(
                 error.description.hasPrefix(
-                    "success[1].requestTxn.compare[0].lease: version is there already"))
+                    "success[1].requestTxn.compare[0].lease: "
+                        + "the field cannot be combined with version"
+                ))
         }
     }
 
-    @Test("transactions nest as deep as over gRPC, and no deeper") func depth() throws {
+    @Test("transactions have the same nesting limit as over gRPC") func depth() throws {
         func nested(_ levels: Int) -> String {
             String(repeating: "{\"success\":[{\"request_txn\":", count: levels) + "{}"
                 + String(repeating: "}]}", count: levels)

@@ -9,8 +9,8 @@ import Testing
 
 @testable import EtcdJSON
 
-/// The table and what it drives, held against the code that SwiftProtobuf generates.
-@Suite("Messages as JSON, beside SwiftProtobuf")
+/// Compares the table-driven transcoder with the code that SwiftProtobuf generates.
+@Suite("JSON transcoding compared with SwiftProtobuf")
 struct TranscodingTests {
     private static let names = MessageName.allCases.filter {
         ![.peerStatus, .unfencedMember, .clientUsage].contains($0)
@@ -26,18 +26,19 @@ struct TranscodingTests {
         return text
     }
 
-    @Test("the table has every message") func completeness() {
+    @Test("the field table has every generated message") func completeness() {
         let generated = generatedMessages.map { $0.protoMessageName }
         #expect(Self.names.map(\.shape.name).sorted() == generated.sorted())
     }
 
-    @Test("every method of the API has its messages") func methods() {
+    @Test("every RPC except the health checks has a request and a response message") func methods()
+    {
         for method in RPCMethod.allCases {
             #expect((method.messageNames == nil) == method.path.hasPrefix("/grpc.health"))
         }
     }
 
-    @Test("both write the same JSON", arguments: names)
+    @Test("the transcoder writes the same JSON as SwiftProtobuf", arguments: names)
     func writing(name: MessageName) throws {
         let type = try generated(name)
         var random = Seeded(seed: UInt64(name.rawValue))
@@ -52,13 +53,13 @@ struct TranscodingTests {
         }
     }
 
-    /// Both escape control characters, not all in the same way.
+    /// Normalizes the escape of DEL, which the two encoders write differently.
     private func text(_ json: [UInt8]) -> String {
         String(decoding: json, as: UTF8.self).replacing("\\u007f", with: "\u{7f}")
             .replacing("\\u007F", with: "\u{7f}")
     }
 
-    @Test("both read the same from JSON, with either spelling of names", arguments: names)
+    @Test("the transcoder reads SwiftProtobuf's JSON, in snake or camel case", arguments: names)
     func reading(name: MessageName) throws {
         func check<Generated: Message>(_ type: Generated.Type) throws {
             var random = Seeded(seed: UInt64(name.rawValue))
@@ -78,7 +79,7 @@ struct TranscodingTests {
         try check(try generated(name))
     }
 
-    @Test("what Martlet adds to a status stands behind etcd's fields")
+    @Test("Martlet's additional status fields are transcoded after etcd's")
     func additions() throws {
         var details = MemberDetails()
         details.version = "1.0"
@@ -103,7 +104,7 @@ struct TranscodingTests {
         #expect(try MemberDetails(decoding: message[...]) == details)
     }
 
-    @Test("a message that comes in pieces gives the same JSON", arguments: [1, 2, 7, 100])
+    @Test("a message streamed in pieces yields the same JSON", arguments: [1, 2, 7, 100])
     func pieces(size: Int) throws {
         var random = Seeded(seed: UInt64(size))
         for round in 0..<200 {
@@ -120,7 +121,7 @@ struct TranscodingTests {
         }
     }
 
-    @Test("a message that ends too early is noticed") func cutPieces() throws {
+    @Test("a truncated streamed message is an error") func cutPieces() throws {
         var pieces = MessageInPieces(.rangeResponse)
         var text: [UInt8] = []
         try pieces.append([0x12, 0x00, 0x12, 0x05, 0x0a], to: &text)
@@ -128,7 +129,7 @@ struct TranscodingTests {
     }
 
     @Test(
-        "fields out of order, twice or beside their alternative have no JSON",
+        "fields that are out of order, repeated or in the same oneof are rejected",
         arguments: [
             (MessageName.putRequest, [0x18, 0x01, 0x0a, 0x01, 0x61] as [UInt8]),
             (.putRequest, [0x18, 0x01, 0x18, 0x02]), (.compare, [0x20, 0x01, 0x28, 0x01]),
@@ -137,7 +138,9 @@ struct TranscodingTests {
         #expect(throws: WireError.self) { try json(name, message) }
     }
 
-    @Test("the table is what the .proto files say", .needs(.python3)) func table() throws {
+    @Test("the field table is up to date with the .proto files", .needs(.python3)) func table()
+        throws
+    {
         let root = Repository.root
         let script = Process()
         script.executableURL = root.appending(path: "Scripts/generate-fields.py")

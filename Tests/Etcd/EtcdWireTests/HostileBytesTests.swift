@@ -2,7 +2,7 @@ import EtcdWire
 import TestSupport
 import Testing
 
-@Suite("Hostile bytes are refused with a typed error")
+@Suite("Decoding hostile input")
 struct HostileBytesTests {
     private func failure(_ body: () throws(WireError) -> Void) -> WireError? {
         do throws(WireError) {
@@ -17,7 +17,8 @@ struct HostileBytesTests {
         failure { () throws(WireError) in _ = try PutRequest(decoding: bytes[...]) }
     }
 
-    /// Where the fields of a message end: the only places at which it may be cut and stay valid.
+    /// Returns the end offsets of a message's fields, the only points at which it can be cut and
+    /// stay valid.
     private func fieldEnds(_ bytes: [UInt8]) throws -> Set<Int> {
         var ends: Set<Int> = [0]
         var position = 0
@@ -56,7 +57,7 @@ struct HostileBytesTests {
         }
     }
 
-    @Test("a message cut at any byte inside a field is truncated") func truncation() throws {
+    @Test("a message cut inside a field is reported as truncated") func truncation() throws {
         var generator = Seeded(seed: 21)
         for _ in 0..<40 {
             try cutEverywhere(RangeRequest.self, generator.range().encoded)
@@ -74,7 +75,7 @@ struct HostileBytesTests {
             for (following, count) in [0x00, 0x7f, 0x80, 0xff].flatMap({ byte in
                 (0..<10).map { (UInt8(byte), $0) }
             }) {
-                // A slice from within other bytes, as messages are.
+                // Use a slice of a larger buffer, as the server does for messages.
                 let bytes = [0xff, 0xff] + encoded + Array(repeating: following, count: count)
                 var reader = WireReader(bytes[2...])
                 #expect(try reader.varint() == value)
@@ -87,7 +88,7 @@ struct HostileBytesTests {
         }
     }
 
-    @Test("a varint of more than 64 bits is refused, one of exactly 64 is not")
+    @Test("a varint of 64 bits is accepted, and a longer one is rejected")
     func varintLengths() throws {
         let ones = [UInt8](repeating: 0xff, count: 9)
         #expect(try PutRequest(decoding: ([0x18] + ones + [0x01])[...]).lease == -1)
@@ -98,14 +99,14 @@ struct HostileBytesTests {
         #expect(try PutRequest(decoding: [0x18, 0x81, 0x80, 0x00][...]).lease == 1)
     }
 
-    @Test("a length beyond the message is refused, however large") func lengths() {
+    @Test("a length beyond the end of the message is rejected, however large") func lengths() {
         #expect(putFailure([0x0a, 2, 65]) == .truncated)
         #expect(putFailure([0x0a] + varint(UInt64(Int64.max))) == .truncated)
         #expect(putFailure([0x0a] + varint(.max)) == .truncated)
         #expect(putFailure([0x7a] + varint(.max)) == .truncated)
     }
 
-    @Test("tags with field number 0, too large a number or undefined types are refused")
+    @Test("a tag with field number 0, too large a number or an undefined wire type is rejected")
     func tags() {
         #expect(putFailure([0x00, 0x00]) == .invalidTag)
         #expect(putFailure([0x02, 0x00]) == .invalidTag)
@@ -116,7 +117,7 @@ struct HostileBytesTests {
         #expect(putFailure([0x7c]) == .group)
     }
 
-    @Test("a known field with the wrong wire type is refused") func wireTypes() {
+    @Test("a known field with the wrong wire type is rejected") func wireTypes() {
         #expect(putFailure([0x08, 1]) == .wrongWireType(fieldNumber: 1))
         #expect(putFailure([0x1a, 1, 65]) == .wrongWireType(fieldNumber: 3))
         #expect(
@@ -125,7 +126,7 @@ struct HostileBytesTests {
         #expect(putFailure([0x0d, 0, 0, 0, 0]) == .wrongWireType(fieldNumber: 1))
     }
 
-    @Test("unknown fields of every type are passed over") func unknownFields() throws {
+    @Test("unknown fields of every wire type are skipped") func unknownFields() throws {
         let unknown: [[UInt8]] = [
             [0x78, 0x96, 0x01], [0x7a, 3, 1, 2, 3], [0x7d, 1, 2, 3, 4],
             [0x79, 1, 2, 3, 4, 5, 6, 7, 8],
@@ -138,7 +139,8 @@ struct HostileBytesTests {
         }
     }
 
-    @Test("transactions nest to the bound and no further") func nesting() throws {
+    @Test("transactions are accepted up to the nesting limit, and rejected beyond it")
+    func nesting() throws {
         func nested(levels: Int) -> [UInt8] {
             var bytes: [UInt8] = []
             for _ in 1..<levels {
@@ -155,14 +157,15 @@ struct HostileBytesTests {
                 == .nestedTooDeeply)
     }
 
-    @Test("an operation ends where its length says, whatever is inside") func operationEnds() throws
+    @Test("an operation ends at its declared length, whatever it contains") func operationEnds()
+        throws
     {
-        // A put whose length reaches beyond its operation, not beyond the transaction.
+        // The put's length extends beyond its operation, but not beyond the transaction.
         let overrun: [UInt8] = [0x12, 4, 0x12, 9, 0x0a, 0] + [UInt8](repeating: 0, count: 16)
         #expect(
             failure { () throws(WireError) in _ = try TxnRequest(decoding: overrun[...]) }
                 == .truncated)
-        // Unknown fields around a put, and a second operation behind it.
+        // Unknown fields surround a put, and a second operation follows.
         let first: [UInt8] = [0x7a, 1, 9, 0x12, 3, 0x0a, 1, 5, 0x78, 7]
         let second: [UInt8] = [0x1a, 3, 0x0a, 1, 6]
         let both = [0x12, UInt8(first.count)] + first + [0x12, UInt8(second.count)] + second
@@ -172,18 +175,19 @@ struct HostileBytesTests {
         deletion.key = [6]
         #expect(
             try TxnRequest(decoding: both[...]).success == [.put(put), .deleteRange(deletion)])
-        // Of two operations in one the last counts.
+        // If one `RequestOp` has two operations, the last wins.
         let twice = [0x12, UInt8(first.count + second.count)] + first + second
         #expect(try TxnRequest(decoding: twice[...]).success == [.deleteRange(deletion)])
     }
 
-    @Test("nesting side by side does not count as depth") func siblings() throws {
+    @Test("sibling transactions do not add to the nesting depth") func siblings() throws {
         let one: [UInt8] = [0x12, 2, 0x22, 0]
         let many = Array(repeatElement(one, count: 1000).joined())
         #expect(try TxnRequest(decoding: many[...]).success.count == 1000)
     }
 
-    @Test("elements are read to the bound and no further") func elementCount() throws {
+    @Test("transactions are accepted up to the element limit, and rejected beyond it")
+    func elementCount() throws {
         let full = Array(
             repeatElement([0x12, 0] as [UInt8], count: TxnRequest.maximumElementCount)
                 .joined())

@@ -5,8 +5,9 @@ import SwiftProtobuf
 import TestSupport
 import Testing
 
-/// Each hot request is held against the generated type in both directions.
-@Suite("Hot requests agree with the generated types")
+/// Compares the in-place codec of each hot-path request with the generated type, in both
+/// directions.
+@Suite("Request codecs compared with the generated types")
 struct HotRequestTests {
     private func agree<Hot: HotRequest, Generated: Message & Equatable>(
         _ type: Hot.Type, seed: UInt64, count: Int = 400,
@@ -21,38 +22,38 @@ struct HotRequestTests {
             #expect(hot.encodedSize == bytes.count)
             #expect(try Generated(serializedBytes: hot.encoded) == message)
 
-            // Slices of a larger buffer must read the same.
+            // A slice of a larger buffer must decode to the same request.
             let framed = [0xff, 0xff] + bytes + [0xff]
             #expect(try Hot(decoding: framed[2..<(framed.count - 1)]) == hot)
         }
     }
 
-    @Test("range requests") func range() throws {
+    @Test("range requests round-trip to the same bytes") func range() throws {
         try agree(RangeRequest.self, seed: 1) { $0.range() }
     }
 
-    @Test("put requests") func put() throws {
+    @Test("put requests round-trip to the same bytes") func put() throws {
         try agree(PutRequest.self, seed: 2) { $0.put() }
     }
 
-    @Test("delete requests") func deleteRange() throws {
+    @Test("delete requests round-trip to the same bytes") func deleteRange() throws {
         try agree(DeleteRangeRequest.self, seed: 3) { $0.deleteRange() }
     }
 
-    @Test("compares") func compare() throws {
+    @Test("comparisons round-trip to the same bytes") func compare() throws {
         try agree(Compare.self, seed: 4) { $0.compare() }
     }
 
-    @Test("transactions, nested ones among them") func txn() throws {
+    @Test("transactions, including nested ones, round-trip to the same bytes") func txn() throws {
         try agree(TxnRequest.self, seed: 5) { $0.txn() }
     }
 
-    @Test("watch requests") func watch() throws {
+    @Test("watch requests round-trip to the same bytes") func watch() throws {
         try agree(WatchRequest.self, seed: 6) { $0.watch() }
         try agree(WatchCreateRequest.self, seed: 7) { $0.watchCreate() }
     }
 
-    @Test("compaction requests") func compaction() throws {
+    @Test("compaction requests round-trip to the same bytes") func compaction() throws {
         try agree(CompactionRequest.self, seed: 8) { generator in
             var message = Etcdserverpb_CompactionRequest()
             message.revision = generator.number()
@@ -61,7 +62,7 @@ struct HotRequestTests {
         }
     }
 
-    @Test("lease requests") func lease() throws {
+    @Test("lease requests round-trip to the same bytes") func lease() throws {
         try agree(LeaseGrantRequest.self, seed: 9) { generator in
             var message = Etcdserverpb_LeaseGrantRequest()
             message.ttl = generator.number()
@@ -86,7 +87,7 @@ struct HotRequestTests {
         }
     }
 
-    @Test("fields land in the properties of their name") func namedFields() throws {
+    @Test("each field is decoded into the property of the same name") func namedFields() throws {
         var generated = Etcdserverpb_RangeRequest()
         generated.key = Data("a".utf8)
         generated.rangeEnd = Data("b".utf8)
@@ -118,7 +119,7 @@ struct HotRequestTests {
         #expect(hotPut.lease == 9 && hotPut.ignoreLease && !hotPut.ignoreValue && !hotPut.prevKV)
     }
 
-    @Test("unknown enum numbers survive") func unknownEnums() throws {
+    @Test("unknown enum values survive a round trip") func unknownEnums() throws {
         var generated = Etcdserverpb_RangeRequest()
         generated.sortOrder = .UNRECOGNIZED(77)
         generated.sortTarget = .UNRECOGNIZED(-5)
@@ -128,7 +129,7 @@ struct HotRequestTests {
         #expect(try range.encoded == generated.encoded)
     }
 
-    @Test("filters are read packed and unpacked, and unknown ones mean nothing")
+    @Test("watch filters are read packed and unpacked, and unknown ones are ignored")
     func filters() throws {
         let unpacked: [UInt8] = [0x28, 0, 0x28, 1]
         let packed: [UInt8] = [0x2a, 4, 1, 1, 9, 0]
@@ -138,7 +139,7 @@ struct HotRequestTests {
         #expect(WatchFilters(rawValue: 0xff) == [.noPut, .noDelete])
     }
 
-    @Test("the last of a field given twice stands") func lastWins() throws {
+    @Test("if a field occurs twice, the last value wins") func lastWins() throws {
         let put = try PutRequest(decoding: [0x0a, 1, 65, 0x0a, 1, 66, 0x18, 1, 0x18, 2][...])
         #expect(put.key == [66] && put.lease == 2)
     }

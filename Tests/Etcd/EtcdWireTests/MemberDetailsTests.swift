@@ -2,7 +2,7 @@ import EtcdMessages
 import EtcdWire
 import Testing
 
-@Suite("What a member reports beyond etcd's status")
+@Suite("Martlet's additional status fields")
 struct MemberDetailsTests {
     private var full: MemberDetails {
         var report = MemberDetails()
@@ -14,7 +14,7 @@ struct MemberDetailsTests {
         return report
     }
 
-    @Test("comes back out of what a generated decoder didn't know, zeros included")
+    @Test("the details, including zeros, are recovered from a generated decoder's unknown fields")
     func unknownFields() throws {
         var status = Etcdserverpb_StatusResponse()
         status.version = "3.6.0"
@@ -27,7 +27,7 @@ struct MemberDetailsTests {
         #expect(try MemberDetails(decoding: message[...]) == full)
     }
 
-    @Test("is empty where a server has none, and an error where bytes are none")
+    @Test("a status without details decodes as empty, and truncated details are an error")
     func others() throws {
         var status = Etcdserverpb_StatusResponse()
         status.errors = ["etcdserver: no leader"]

@@ -2,7 +2,7 @@ import EtcdMessages
 import EtcdWire
 import TestSupport
 
-/// Random messages of the generated types; the hot codecs are held against them.
+/// Random messages of the generated types, for comparison with the server's codecs.
 extension Seeded {
     mutating func range() -> Etcdserverpb_RangeRequest {
         var message = Etcdserverpb_RangeRequest()
@@ -100,7 +100,7 @@ extension Seeded {
         message.rangeEnd = data()
         message.startRevision = number()
         message.progressNotify = flag()
-        // As a set: the order in which the hot codec writes it.
+        // Filters are a set, so use the order in which the server's codec writes them.
         if flag() { message.filters.append(.noput) }
         if flag() { message.filters.append(.nodelete) }
         message.prevKv = flag()

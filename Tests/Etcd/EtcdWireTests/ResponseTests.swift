@@ -3,7 +3,7 @@ import EtcdWire
 import TestSupport
 import Testing
 
-@Suite("Responses are what the generated types would write")
+@Suite("Response encoders compared with the generated types")
 struct ResponseTests {
     private func withBytes(
         _ keyValue: KeyValue,
@@ -14,7 +14,7 @@ struct ResponseTests {
         }
     }
 
-    @Test("header sizes are exact") func header() throws {
+    @Test("a header's computed sizes equal its encoded sizes") func header() throws {
         var generator = Seeded(seed: 30)
         for _ in 0..<300 {
             let header = generator.header()
@@ -27,7 +27,7 @@ struct ResponseTests {
         }
     }
 
-    @Test("key-values") func keyValues() throws {
+    @Test("key-values match the generated encoding") func keyValues() throws {
         var generator = Seeded(seed: 31)
         for _ in 0..<300 {
             let keyValue = generator.keyValue()
@@ -44,7 +44,9 @@ struct ResponseTests {
         }
     }
 
-    @Test("put, range and delete responses") func keyValueResponses() throws {
+    @Test("put, range and delete responses match the generated encoding") func keyValueResponses()
+        throws
+    {
         var generator = Seeded(seed: 32)
         for _ in 0..<200 {
             let header = generator.header()
@@ -141,7 +143,9 @@ struct ResponseTests {
         return generated
     }
 
-    @Test("transaction responses, nested ones among them") func txn() throws {
+    @Test("transaction responses, including nested ones, match the generated encoding") func txn()
+        throws
+    {
         var generator = Seeded(seed: 33)
         for _ in 0..<300 {
             var out: [UInt8] = []
@@ -150,7 +154,7 @@ struct ResponseTests {
         }
     }
 
-    @Test("an open message takes its length at every size around a varint boundary")
+    @Test("a nested message gets the right length prefix at sizes around each varint boundary")
     func openMessageLengths() throws {
         for size in [0, 1, 127, 128, 129, 16_383, 16_384, 2_097_151, 2_097_152] {
             var out: [UInt8] = [7, 7]
@@ -171,7 +175,9 @@ struct ResponseTests {
         #expect(WireWriter.varintSize(.max) == 10)
     }
 
-    @Test("watch responses share encoded events") func watch() throws {
+    @Test("watch responses with pre-encoded events match the generated encoding") func watch()
+        throws
+    {
         var generator = Seeded(seed: 34)
         for round in 0..<200 {
             var events: [UInt8] = []
@@ -217,7 +223,7 @@ struct ResponseTests {
         }
     }
 
-    @Test("lease responses") func lease() throws {
+    @Test("lease responses match the generated encoding") func lease() throws {
         var generator = Seeded(seed: 35)
         for _ in 0..<100 {
             let header = generator.header()

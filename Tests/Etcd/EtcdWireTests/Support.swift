@@ -17,7 +17,7 @@ extension Seeded {
 
     mutating func flag() -> Bool { next() % 2 == 0 }
 
-    /// Enum numbers, some of which nobody has defined.
+    /// Returns a random enum value, which is sometimes undefined.
     mutating func enumNumber(below bound: Int) -> Int {
         next() % 6 == 0
             ? Int(truncatingIfNeeded: Int32(truncatingIfNeeded: next()))
@@ -37,7 +37,7 @@ extension Seeded {
     mutating func data() -> Data { Data(bytes()) }
 }
 
-/// A hot request type, seen as the tests need it.
+/// The codec interface that the hot-path request types share, for generic tests.
 protocol HotRequest: Equatable {
     init(decoding bytes: ArraySlice<UInt8>) throws(WireError)
     var encodedSize: Int { get }

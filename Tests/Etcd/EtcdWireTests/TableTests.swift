@@ -1,9 +1,9 @@
 import EtcdWire
 import Testing
 
-@Suite("Tables that clients match literally")
+@Suite("Method paths, status codes and error strings")
 struct TableTests {
-    @Test("every method is found by its path and by nothing near it") func paths() {
+    @Test("every method is found by its exact path, and not by a similar one") func paths() {
         #expect(RPCMethod.put.path == "/etcdserverpb.KV/Put")
         #expect(RPCMethod.authenticate.path == "/etcdserverpb.Auth/Authenticate")
         #expect(RPCMethod.authUserList.path == "/etcdserverpb.Auth/UserList")
@@ -22,7 +22,7 @@ struct TableTests {
         #expect(RPCMethod(path: String(repeating: "x", count: 5000)) == nil)
     }
 
-    @Test("streaming methods are known") func streaming() {
+    @Test("exactly the expected methods are client or server streaming") func streaming() {
         #expect(RPCMethod.allCases.filter(\.isClientStreaming) == [.watch, .leaseKeepAlive])
         #expect(
             RPCMethod.allCases.filter(\.isServerStreaming)
@@ -37,7 +37,7 @@ struct TableTests {
             ])
     }
 
-    @Test("errors carry the texts that client libraries compare") func errors() {
+    @Test("errors have the exact strings that client libraries compare") func errors() {
         let samples: [(EtcdError, GRPCStatusCode, String)] = [
             (.emptyKey, .invalidArgument, "etcdserver: key is not provided"),
             (.keyNotFound, .invalidArgument, "etcdserver: key not found"),

@@ -2,8 +2,9 @@ import Testing
 
 @testable import EtcdWire
 
-@Suite("Why a watch ends") struct WatchReasonTests {
-    @Test("a reason is what Go's client compares, and is read again") func reasons() {
+@Suite("Watch cancel reasons") struct WatchReasonTests {
+    @Test("a cancel reason has the format that the Go client compares, and parses back")
+    func reasons() {
         #expect(
             EtcdError.invalidAuthToken.watchReason
                 == "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token")
