@@ -1,19 +1,18 @@
 import Synchronization
 
-/// Every bound at which a member splits its work, puts it off, carries it over to a next piece, or
-/// refuses it.
+/// The limits at which a member splits, defers, carries over or rejects work.
 ///
-/// What happens there happens to nobody with little data, so no small test would notice what goes
-/// wrong. Whoever comes to a bound says so here; the simulator's worlds, in which bounds are tiny,
-/// must come to each of them (`kvsim run --all-bounds`). Its size is a setting, unless worlds can come
-/// to it as it is.
+/// Small data sets never reach these limits, so small tests would miss bugs in the code behind
+/// them. That code therefore calls `reached()`, and the simulation runs, which use tiny limits,
+/// must cover every bound (`kvsim run --all-bounds`). A limit is configurable unless simulation
+/// runs can reach its production value.
 public enum Bound: Int, CaseIterable, Sendable {
     // RaftCore.
     case messageEntries, messageBytes, inflightWindow, uncommittedBytes, pendingReads, manyReads
     case fastElections
     // DurableLog.
     case batchBytes, segmentBytes, readySegments
-    // KVCore: what the map is made of, and what is done with it at once.
+    // KVCore: the sizes of data structures and of units of work.
     case quota, keptVersions, keptBytes, provisionalChanges, leafKeys, innerNodes, historyChunk
     case endedLeases, endedKeys, trimmedVersions, snapshotBlock, sortedKeys, sortedRanges
     case inlineKeys
@@ -24,23 +23,23 @@ public enum Bound: Int, CaseIterable, Sendable {
     case recordedLeases, snapshotLogBytes, snapshotEntries, snapshotFrame, retainedEntries
     case retainedBytes, tailBytes, watchCatchUp, leaseShards, watchMessages
     case willShards, turnWork, writeWindow, applyBacklog, unappliedBytes
-    // Queues, which are made shorter when most of what they hold is gone.
+    // Queues that are compacted when most of their elements have been removed.
     case ringSetAside, ringShortened, tailShortened, inflightShortened, watchQueueShortened
     case deadlinesSwept, leaseDeadlinesSwept, cancelledReadsSwept
 
     private static let seen = Atomic<UInt64>(0)
 
-    /// To be called where the bound changes what is done.
+    /// Records that the bound was reached. Call it where the bound changes the behaviour.
     public func reached() {
         let bit: UInt64 = 1 << rawValue
         guard Self.seen.load(ordering: .relaxed) & bit == 0 else { return }
         Self.seen.bitwiseOr(bit, ordering: .relaxed)
     }
 
-    /// A bit for each bound, by `rawValue`, that somebody in this process has come to.
+    /// The bounds that this process has reached, as a bit mask indexed by `rawValue`.
     public static var reachedBits: UInt64 { seen.load(ordering: .relaxed) }
 
-    /// The bounds of these bits.
+    /// Returns the bounds in a bit mask.
     public static func bounds(of bits: UInt64) -> [Bound] {
         allCases.filter { bits & 1 << $0.rawValue != 0 }
     }

@@ -1,17 +1,17 @@
 import Glibc
 
-/// What a data directory is, told from names alone: nothing is made or opened.
+/// The kind of data in a directory, determined from file names without creating or opening a file.
 package enum DirectoryContent: Equatable, Sendable {
-    /// It isn't there yet.
+    /// The directory does not exist.
     case missing
-    /// It has no member's data, but maybe other files.
+    /// The directory has no member's data, but may have other files.
     case unused(fileCount: Int)
-    /// A member's, whose identity decides from now on.
+    /// The directory has a member's identity file.
     case member
-    /// It holds the data of an etcd member.
+    /// The directory has the data of an etcd member.
     case etcd
 
-    /// Looks at this directory.
+    /// Inspects the directory at this path.
     package init(_ path: String) {
         func exists(_ name: String) -> Bool { access("\(path)/\(name)", F_OK) == 0 }
         guard access(path, F_OK) == 0 else {
@@ -33,10 +33,10 @@ package enum DirectoryContent: Equatable, Sendable {
         var names: [String] = []
         while let entry = readdir(stream) {
             let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                // The kernel ends the name with a zero within the field.
+                // The kernel terminates the name with a NUL within the field.
                 pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
-            // What a start leaves that went no further.
+            // Ignore the files that an aborted start leaves behind.
             if ![".", "..", "lock", "applying"].contains(name) { names.append(name) }
         }
         return names

@@ -1,32 +1,32 @@
 import Glibc
 
-/// Why a data directory can't be had for oneself.
+/// A failure to lock a data directory.
 package struct DirectoryLockError: Error, Sendable {
-    /// What is wrong.
+    /// The reason for the failure.
     package let cause: String
-    /// What to do about it.
+    /// The instruction for the operator to fix it.
     package let remedy: String
 }
 
-/// Keeps a second process out of a data directory, for as long as this value lives.
+/// An exclusive lock on a data directory, held for the lifetime of this value.
 package struct DirectoryLock: ~Copyable {
     private static let file = "/lock"
-    /// Nil where there is nothing to lock.
+    /// The lock file's descriptor, or nil if the directory has no lock file.
     private let descriptor: Int32?
 
-    /// Makes the directory if need be and locks it.
+    /// Creates the directory if necessary, and locks it.
     package init(directory: String) throws(DirectoryLockError) {
         if mkdir(directory, 0o700) != 0, errno != EEXIST {
             throw DirectoryLockError(
-                cause: "the data directory \(directory) can't be made: \(Self.systemReason)",
+                cause: "cannot create the data directory \(directory): \(Self.systemReason)",
                 remedy: "check --data-dir and its parent's permissions")
         }
         let path = directory + Self.file
         let descriptor = uninterrupted { open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         guard descriptor >= 0 else {
             throw DirectoryLockError(
-                cause: "\(path) can't be opened: \(Self.systemReason)",
-                remedy: "check that --data-dir is writable and its disk has room")
+                cause: "cannot open \(path): \(Self.systemReason)",
+                remedy: "check that --data-dir is writable and its disk has free space")
         }
         guard uninterrupted({ flock(descriptor, LOCK_EX | LOCK_NB) }) == 0 else {
             close(descriptor)
@@ -37,16 +37,16 @@ package struct DirectoryLock: ~Copyable {
         self.descriptor = descriptor
     }
 
-    /// Locks a directory that is only to be read, and changes nothing in it. A copy may have no file to
-    /// lock; then no member uses it either.
+    /// Locks a directory for reading, without modifying it. A copied directory may lack the lock
+    /// file, in which case no member is using it.
     package init(reading directory: String) throws(DirectoryLockError) {
         let path = directory + Self.file
         let descriptor = uninterrupted { open(path, O_RDONLY | O_CLOEXEC) }
         guard descriptor >= 0 else {
             guard errno == ENOENT else {
                 throw DirectoryLockError(
-                    cause: "\(path) can't be opened: \(Self.systemReason)",
-                    remedy: "run this as the user whose files they are")
+                    cause: "cannot open \(path): \(Self.systemReason)",
+                    remedy: "run this command as the owner of the data directory")
             }
             self.descriptor = nil
             return
@@ -66,7 +66,7 @@ package struct DirectoryLock: ~Copyable {
 
     private static var systemReason: String { String(cString: strerror(errno)) }
 
-    /// The process that has locked a file, where the kernel's list of locks tells.
+    /// Returns the ID of the process that has locked a file, if `/proc/locks` lists it.
     private static func holder(of descriptor: Int32) -> Int32? {
         var status = stat()
         guard fstat(descriptor, &status) == 0, let locks = fopen("/proc/locks", "re") else {

@@ -7,32 +7,33 @@ import DurableLog
     import Musl
 #endif
 
-/// The files of one data directory, through plain system calls. Each thread has its own value, and
-/// file descriptors are kept open per value.
+/// A `Disk` that accesses one data directory through POSIX system calls. Each thread has its own
+/// value, and each value caches its own file descriptors.
 package struct PosixDisk: Disk {
-    /// Where memory for direct writes begins: on what every device is content with.
+    /// The buffer alignment for direct I/O, sufficient for every device.
     package static let directAlignment = 4_096
-    /// Descriptors kept open; the log writes to one segment for a long time.
+    /// The number of cached descriptors. Few are enough, because the log stays in one segment for a
+    /// long time.
     private static let maxOpenFiles = 4
-    /// What a file loses at a time when a bulk disk removes it.
+    /// The step size in which a bulk disk truncates a file before removing it.
     private static let removedPieceBytes = 8 << 20
 
-    /// Where the files are.
+    /// The path of the data directory.
     package let directory: String
     private let isBulk: Bool
     private var writesDirectly: Bool
     private let isReadOnly: Bool
     private var open: [(file: String, descriptor: Int32)] = []
 
+    /// Creates a disk for the files in `directory`.
+    ///
     /// - Parameters:
-    ///   - isBulk: whether its work is large and leaves three quarters of the disk's time to others, by
-    ///     a rest after each sync, and by removing files piece by piece. Beside a thread that syncs
-    ///     piece after piece without a rest, the slowest of 2,000 small syncs took 54–79 ms; beside one
-    ///     that rests, 4–15 ms.
-    ///   - writesDirectly: whether to write past the system's cache, which takes whole sectors only,
-    ///     and no reads. Where the file system can't, it writes as usual.
-    ///   - isReadOnly: whether files are opened for reading only, so that it works where nothing may be
-    ///     written.
+    ///   - isBulk: Whether to throttle large work to a quarter of the disk's time, by sleeping
+    ///     after each sync and removing files in steps. Next to a thread that syncs continuously,
+    ///     the slowest of 2,000 small syncs took 54–79 ms; next to a throttled one, 4–15 ms.
+    ///   - writesDirectly: Whether to bypass the page cache, which allows only whole-sector writes
+    ///     and no reads. Falls back to buffered writes if the file system has no direct I/O.
+    ///   - isReadOnly: Whether to open files read-only, so that no write access is needed.
     package init(
         directory: String, isBulk: Bool = false, writesDirectly: Bool = false,
         isReadOnly: Bool = false
@@ -75,7 +76,7 @@ package struct PosixDisk: Disk {
         }
     }
 
-    /// Closes what is open; the value can be used again.
+    /// Closes the cached descriptors. The value remains usable.
     package mutating func closeAll() {
         for item in open { close(item.descriptor) }
         open.removeAll()
@@ -85,11 +86,12 @@ package struct PosixDisk: Disk {
         guard let stream = opendir(directory) else { throw failure("list", "") }
         defer { closedir(stream) }
         var names: [String] = []
-        // By this alone the end differs from an error, and a list must not lack a segment.
+        // Only `errno` distinguishes an error from the end, and a partial list could omit a
+        // segment.
         errno = 0
         while let entry = readdir(stream) {
             let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                // The kernel ends the name with a zero within the field.
+                // The kernel terminates the name with a NUL within the field.
                 pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
             if name != ".", name != ".." { names.append(name) }
@@ -142,7 +144,8 @@ package struct PosixDisk: Disk {
         _ buffer: UnsafeMutableRawBufferPointer, from descriptor: Int32, at offset: Int
     ) -> ReadOutcome {
         var count = 0
-        // The kernel writes `buffer.count - count` bytes at most; a buffer with room has a base.
+        // The kernel writes at most `buffer.count - count` bytes, and a non-empty buffer has a base
+        // address.
         while count < buffer.count {
             let result = pread(
                 descriptor, buffer.baseAddress! + count, buffer.count - count, offset + count)
@@ -167,9 +170,9 @@ package struct PosixDisk: Disk {
 
     package mutating func create(_ file: String, byteCount: Int) throws(DiskError) {
         let descriptor = try descriptor(file, creating: true)
-        // One of that size, which a restart found, is overwritten: on a full disk another might get the
-        // room that it has. Any other is emptied, not removed: the name may stand between others, and a
-        // log has no gaps.
+        // A file of the right size, left from before a restart, is overwritten in place, because on
+        // a full disk another writer could take its space. Any other file is truncated rather than
+        // removed, because removing it could leave a gap in the segment numbers.
         if try self.byteCount(of: file) != byteCount {
             try truncate(descriptor, to: 0, file)
             try checkRoom(for: byteCount, on: descriptor, file)
@@ -177,21 +180,22 @@ package struct PosixDisk: Disk {
         do throws(DiskError) {
             try writeZeroes(byteCount, to: descriptor, file)
         } catch {
-            // What was begun would keep others from the last room.
+            // Release the partial file, which would otherwise occupy the last free space.
             if error.kind == .noSpace { try truncate(descriptor, to: 0, file) }
             throw error
         }
-        // The log writes past the cache, which would have to let go of each page first.
+        // The log uses direct writes, each of which would first have to evict the cached page.
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 
-    /// Spares a disk that is nearly full the attempt, which would leave nobody any room while it lasts.
+    /// Fails early if the disk has too little free space. The attempt itself would fill the disk
+    /// for all other writers while it lasts.
     private func checkRoom(
         for byteCount: Int, on descriptor: Int32, _ file: String
     ) throws(DiskError) {
         var system = statvfs()
         guard fstatvfs(descriptor, &system) == 0, system.f_blocks > 0 else { return }
-        // Some of it may be kept for the superuser.
+        // Some free blocks may be reserved for the superuser.
         let blocks = geteuid() == 0 ? system.f_bfree : system.f_bavail
         guard Int(clamping: blocks) < byteCount / Int(system.f_frsize) else { return }
         throw failure("create", file, ENOSPC)
@@ -208,13 +212,13 @@ package struct PosixDisk: Disk {
     private func writeZeroes(
         _ byteCount: Int, to descriptor: Int32, _ file: String
     ) throws(DiskError) {
-        // Writing the zeroes, not only reserving the space, makes later syncs cheaper: no block is
-        // left to be allocated or marked as written.
+        // Writing zeroes, instead of only reserving the space, makes later syncs cheaper: they need
+        // not allocate blocks or mark them as written.
         let zeroes = UnsafeMutableRawBufferPointer.allocate(
             byteCount: min(byteCount, 1 << 20), alignment: Self.directAlignment)
         defer { zeroes.deallocate() }
         zeroes.initializeMemory(as: UInt8.self, repeating: 0)
-        // Direct writes spare the kernel a page of cache for every page of zeroes.
+        // Direct writes avoid filling the page cache with zeroes.
         let flags = fcntl(descriptor, F_GETFL)
         _ = fcntl(descriptor, F_SETFL, flags | martlet_open_directly)
         defer { _ = fcntl(descriptor, F_SETFL, flags) }
@@ -223,14 +227,14 @@ package struct PosixDisk: Disk {
             let piece = UnsafeRawBufferPointer(rebasing: zeroes.prefix(byteCount - offset))
             var code = Self.writeAll(descriptor, at: offset, piece)
             if code == EINVAL {
-                // The file system takes no direct writes, or none of this size.
+                // The file system does not support direct writes, or not of this size.
                 _ = fcntl(descriptor, F_SETFL, flags & ~martlet_open_directly)
                 code = Self.writeAll(descriptor, at: offset, piece)
             }
             try check(write: code, file)
-            // Piece by piece, for a batch of the log may be next: beside segments synced as a whole one
-            // of 1,000 syncs of 512 bytes took 10 ms, beside such pieces 4, and a segment 21 ms
-            // instead of 15. The last time with all that the file system notes of the file.
+            // Sync in pieces, because a log batch may be waiting. With whole segments, one in 1,000
+            // concurrent 512-byte syncs took 10 ms; with pieces it takes 4 ms, and a segment takes
+            // 21 ms instead of 15. The last sync includes the file's metadata.
             offset += piece.count
             let sync = offset < byteCount ? fdatasync : fsync
             guard uninterrupted({ sync(descriptor) }) == 0 else { throw failure("sync", file) }
@@ -244,7 +248,8 @@ package struct PosixDisk: Disk {
         try check(write: code, file)
     }
 
-    /// False, with nothing written, where the file system or the device takes no such writes.
+    /// Writes with direct I/O. Returns false, having written nothing, if the file system or device
+    /// rejects direct writes.
     private mutating func writeDirectly(
         _ file: String, offset: Int, _ bytes: [UInt8]
     ) throws(DiskError) -> Bool {
@@ -258,7 +263,7 @@ package struct PosixDisk: Disk {
             try check(write: code, file)
             return true
         }
-        // Its sectors are larger than the log's, say.
+        // The device's sectors may be larger than the log's, for example.
         writesDirectly = false
         forget(file)
         return false
@@ -268,8 +273,8 @@ package struct PosixDisk: Disk {
         if code != 0 { throw failure("write", file, code) }
     }
 
-    /// A descriptor of the caller's own for a file that this value has open for direct writes; nil
-    /// if it hasn't.
+    /// Duplicates the descriptor of a file that is open for direct writes, or returns nil if it is
+    /// not. The caller owns the duplicate.
     package func duplicate(_ file: String) -> Int32? {
         guard writesDirectly, let item = open.first(where: { $0.file == file }) else { return nil }
         let copy = fcntl(item.descriptor, F_DUPFD_CLOEXEC, 0)
@@ -282,7 +287,8 @@ package struct PosixDisk: Disk {
     ) -> Int32 {
         var written = 0
         while written < bytes.count {
-            // The kernel reads `bytes.count - written` bytes at most; a buffer with any has a base.
+            // The kernel reads at most `bytes.count - written` bytes, and a non-empty buffer has a
+            // base address.
             let result = pwrite(
                 descriptor, bytes.baseAddress! + written, bytes.count - written, offset + written)
             if result < 0, errno == EINTR { continue }
@@ -295,12 +301,12 @@ package struct PosixDisk: Disk {
     package mutating func sync(_ file: String) throws(DiskError) {
         let descriptor = try descriptor(file, creating: false)
         let start = isBulk ? ContinuousClock.now : nil
-        // A sync that failed is never repeated: the kernel may have dropped the pages.
+        // Never retry a failed sync: the kernel may have dropped the dirty pages.
         guard uninterrupted({ fdatasync(descriptor) }) == 0 else { throw failure("sync", file) }
         if let start { rest(after: ContinuousClock.now - start) }
     }
 
-    /// Sleeps thrice as long as the disk was busy; a disk that hung isn't waited for once more.
+    /// Sleeps three times as long as the disk was busy. The cap avoids a long sleep after a stall.
     private func rest(after busy: Duration) {
         let microseconds = min(busy * 3, .milliseconds(200)) / .microseconds(1)
         usleep(UInt32(microseconds))
@@ -318,12 +324,13 @@ package struct PosixDisk: Disk {
         if unlink(path(name)) != 0, errno != ENOENT { throw failure("remove", name) }
     }
 
-    /// Takes the bytes of a large file away little by little, and returns the name that is left to be
-    /// removed. A file system that tells the device at once what is free again (`discard`) kept the
-    /// log's syncs waiting for 27–44 ms while it did so for a snapshot of 200 MB.
+    /// Truncates a large file in steps, and returns the name under which it must then be removed.
+    /// On a file system mounted with `discard`, removing a 200 MB snapshot at once delayed the
+    /// log's syncs by 27–44 ms.
     private mutating func shrink(_ file: String) throws(DiskError) -> String {
         guard var size = try byteCount(of: file), size > Self.removedPieceBytes else { return file }
-        // Nobody may find a part of it under its name. A start removes files of such names.
+        // A partial file must never be visible under the original name. Startup removes `.tmp`
+        // files.
         let aside = file + ".tmp"
         try rename(file, to: aside)
         try syncDirectory()
@@ -339,8 +346,8 @@ package struct PosixDisk: Disk {
 
     package mutating func syncDirectory() throws(DiskError) { try syncNames(in: ".") }
 
-    /// Makes the directory's own name durable. A parent that this process may not read is left to the
-    /// file system.
+    /// Makes the directory's entry in its parent durable. Does nothing if this process lacks
+    /// permission to read the parent.
     package func syncParentDirectory() throws(DiskError) {
         do throws(DiskError) {
             try syncNames(in: "..")
@@ -360,7 +367,7 @@ package struct PosixDisk: Disk {
 }
 
 extension DiskError {
-    /// What a system call's `errno` says.
+    /// Creates an error from a system call's `errno`.
     package init(call: String, path: String, code: Int32) {
         let kind: Kind =
             switch code {

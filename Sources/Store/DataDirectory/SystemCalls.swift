@@ -1,16 +1,16 @@
 import Glibc
 
-/// Repeats a system call that a signal interrupted.
+/// Retries a system call that fails with `EINTR`.
 ///
-/// Anybody's signal handler may do that: a library's, a profiler's. The manual pages (section 2) say of
-/// what this program does with files:
-/// - `open`, `ftruncate`: nothing has happened yet, or what has may happen again.
-/// - `fsync`, `fdatasync`: the waiting was cut short. No write failed: what isn't on the platters is still
-///   to be written, and the next call waits for it. An error of a write has codes of its own, and after
-///   those nothing is repeated.
-/// - `pread`, `pwrite`: no byte was moved; otherwise they return how many.
-/// - `close` must not be repeated: the descriptor is gone, and its number may be another file's by then.
-/// - `rename`, `unlink` and `mkdir` don't know the code.
+/// Any signal handler, such as a library's or a profiler's, can interrupt a call. According to the
+/// manual pages (section 2), `EINTR` means the following for the calls that this program uses:
+/// - `open`, `ftruncate`: the call had no effect, or is idempotent.
+/// - `fsync`, `fdatasync`: only the wait was interrupted. No write failed: dirty data is still
+///   pending, and the next call waits for it. Write errors have their own codes and are never
+///   retried.
+/// - `pread`, `pwrite`: no byte was transferred; otherwise they return the count.
+/// - `close` must not be retried: the descriptor is closed, and its number may have been reused.
+/// - `rename`, `unlink` and `mkdir` never return `EINTR`.
 package func uninterrupted(_ call: () -> Int32) -> Int32 {
     while true {
         let result = call()

@@ -1,18 +1,18 @@
 import DurableLog
 import Glibc
 
-/// The files of a directory that must stay as it is, for code that tidies up while it reads: what it
-/// removes is gone for this value only, and nothing can be written.
+/// A read-only `Disk`, for running recovery code that cleans up on a directory that must not
+/// change. Removing a file only hides it from this value, and all writes fail.
 package struct UntouchedDisk: Disk {
     private var disk: PosixDisk
     private var hidden: Set<String> = []
 
-    /// The files of this directory.
+    /// Creates a read-only view of a directory.
     package init(directory: String) {
         disk = PosixDisk(directory: directory, isReadOnly: true)
     }
 
-    /// Closes what is open.
+    /// Closes the cached descriptors.
     package mutating func closeAll() { disk.closeAll() }
 
     package mutating func list() throws(DiskError) -> [String] {

@@ -1,4 +1,4 @@
-/// A batch on disk and the entries of it that still count.
+/// The position of a batch on disk, and the range of its entries that have not been truncated.
 struct BatchLocation: Equatable, Sendable {
     var segment: UInt64
     var offset: Int
@@ -6,26 +6,26 @@ struct BatchLocation: Equatable, Sendable {
     var entries: ClosedRange<UInt64>
 }
 
-/// Which batch holds which entry, ascending by entry, and which segments are still needed.
+/// Maps entries to their batches, in ascending order, and tracks which segments are still needed.
 ///
-/// The batches follow what was appended: a truncation or a reset drops what it makes void at once.
-/// The segments follow what was written: until a truncation or a reset is on disk, a restart finds
-/// what stood there before it, and needs all of it.
+/// The batch list reflects appends: a truncation or reset drops the affected entries immediately.
+/// The segment list reflects writes: until a truncation or reset is on disk, recovery finds the
+/// earlier entries and needs all of them.
 struct BatchIndex {
     private struct Segment {
         var number: UInt64
-        /// The highest entry written to it, whether or not it was truncated later; 0 if a restart
-        /// needs none of them.
+        /// The highest entry written to the segment, even if truncated later; 0 if recovery needs
+        /// none of its entries.
         var highestEntry: UInt64
     }
     private var batches: [BatchLocation] = []
     private var segments: [Segment] = []
-    /// Segments that a restart needs, and the present one.
+    /// The number of segments that recovery needs, including the active one.
     var segmentCount: Int { segments.count }
 
-    /// A batch was written to a segment.
+    /// Records that a batch was written to a segment.
     ///
-    /// - Parameter highestEntry: of the batch; 0 if it has none.
+    /// - Parameter highestEntry: The batch's highest entry, or 0 if it has none.
     mutating func noteWrite(segment number: UInt64, highestEntry: UInt64) {
         if let last = segments.last, last.number == number {
             segments[segments.count - 1].highestEntry = max(last.highestEntry, highestEntry)
@@ -34,7 +34,7 @@ struct BatchIndex {
         }
     }
 
-    /// A reset was written: once it is on disk, nothing before it is needed.
+    /// Records that a reset was written. Once it is durable, no earlier entry is needed.
     mutating func noteWrittenReset() {
         for position in segments.indices { segments[position].highestEntry = 0 }
     }
@@ -56,7 +56,8 @@ struct BatchIndex {
 
     mutating func removeAll() { batches.removeAll() }
 
-    /// The batches that together hold a range, or nil if some of it is no longer there.
+    /// Returns the batches that cover a range of entries, or nil if any entry is no longer in the
+    /// log.
     func covering(_ range: ClosedRange<UInt64>) -> [BatchLocation]? {
         var low = 0
         var high = batches.count
@@ -79,7 +80,8 @@ struct BatchIndex {
         return found
     }
 
-    /// Forgets entries up to `index` and takes out the segments that hold nothing else.
+    /// Drops the entries up to `index`, and removes and returns the segments that have no later
+    /// entry.
     mutating func removeSegments(through index: UInt64, keeping current: UInt64) -> [UInt64] {
         batches.removeFirst(
             batches.firstIndex { $0.entries.upperBound > index } ?? batches.count)

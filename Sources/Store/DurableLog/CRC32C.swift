@@ -1,10 +1,11 @@
 import CCRC32C
 
-/// CRC-32C (Castagnoli), eight bytes a step: by the processor's instruction where there is one, else
-/// by tables.
+/// CRC-32C (Castagnoli), computed eight bytes at a time with the CPU instruction if available, and
+/// with lookup tables otherwise.
 ///
-/// A put of 256 bytes is summed up seven times in a cluster of three (log and frames). That took
-/// 1,430 instructions each by tables, and takes 140 by the instruction (`valgrind --tool=callgrind`).
+/// A three-member cluster checksums each put seven times (log batches and peer frames). For 256
+/// bytes, each takes 1,430 instructions with tables and 140 with the CPU instruction (`valgrind
+/// --tool=callgrind`).
 public enum CRC32C {
     private static let isInHardware = martlet_crc32c_prepare()
 
@@ -30,7 +31,7 @@ public enum CRC32C {
         return martlet_crc32c_extend(checksum, bytes.baseAddress, bytes.count)
     }
 
-    /// What `extend` does on a processor without the instruction.
+    /// The fallback of `extend` for a CPU without the instruction.
     static func extendByTables(
         _ checksum: UInt32, over bytes: UnsafeRawBufferPointer
     ) -> UInt32 {

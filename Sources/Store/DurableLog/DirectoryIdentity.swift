@@ -1,14 +1,14 @@
 import ByteCoding
 
-/// A random 128-bit name of one data directory, so that a member whose directory was lost and
-/// replaced isn't taken for the one that voted before.
+/// The random 128-bit ID of a data directory. It lets peers detect a member that has lost its
+/// directory, and with it its votes.
 public struct DirectoryID: Equatable, Hashable, Sendable, CustomStringConvertible {
-    /// The upper half.
+    /// The upper 64 bits.
     public var high: UInt64
-    /// The lower half.
+    /// The lower 64 bits.
     public var low: UInt64
 
-    /// Creates an id from random numbers.
+    /// Creates an ID from two random numbers.
     public init(high: UInt64, low: UInt64) {
         self.high = high
         self.low = low
@@ -23,13 +23,13 @@ public struct DirectoryID: Equatable, Hashable, Sendable, CustomStringConvertibl
     }
 }
 
-/// To whom a data directory belongs: the file `identity`, written once.
+/// The owner of a data directory, as stored once in the file `identity`.
 public struct DirectoryIdentity: Equatable, Sendable {
-    /// The cluster.
+    /// The ID of the cluster that the directory belongs to.
     public var clusterID: UInt64
-    /// The member.
+    /// The ID of the member that the directory belongs to.
     public var memberID: UInt64
-    /// The directory itself.
+    /// The ID of the directory itself.
     public var directoryID: DirectoryID
 
     /// Creates an identity.
@@ -60,7 +60,7 @@ public struct DirectoryIdentity: Equatable, Sendable {
             bytes.integer(UInt32.self, at: byteCount - 4)
                 == CRC32C.checksum(bytes.dropLast(4))
         else {
-            throw .corrupt(file: file, offset: 0, reason: "its checksum doesn't match")
+            throw .corrupt(file: file, offset: 0, reason: "its checksum does not match")
         }
         let version = bytes.integer(UInt32.self, at: 8)
         guard version == LogFormat.version else {
@@ -74,13 +74,13 @@ public struct DirectoryIdentity: Equatable, Sendable {
                 low: bytes.integer(UInt64.self, at: 36)))
     }
 
-    /// The identity of a directory, or nil when it has none yet.
+    /// Reads the identity of a directory, or returns nil if it has none yet.
     public static func load(from disk: inout some Disk) throws(LogError) -> DirectoryIdentity? {
         guard let bytes = try disk.contents(of: file) else { return nil }
         return try parse(bytes)
     }
 
-    /// Steps that record the identity for good.
+    /// Returns the steps that write the identity file atomically and durably.
     func recordingSteps() -> [DiskStep] {
         let aside = Self.file + ".tmp"
         return [

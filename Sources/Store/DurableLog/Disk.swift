@@ -1,31 +1,33 @@
-/// One directory's files, as the log needs them. Calls block; one thread uses a value at a time.
+/// The file operations that the log needs, within one directory. All methods block, and only one
+/// thread may use a value at a time.
 public protocol Disk {
-    /// Names of all files, ascending.
+    /// Returns the names of all files in ascending order.
     mutating func list() throws(DiskError) -> [String]
-    /// Size in bytes, or nil when there is no such file.
+    /// Returns a file's size in bytes, or nil if it does not exist.
     mutating func byteCount(of file: String) throws(DiskError) -> Int?
-    /// Exactly `byteCount` bytes; fewer are an error.
+    /// Reads exactly `byteCount` bytes; a short read is an error.
     mutating func read(_ file: String, offset: Int, byteCount: Int) throws(DiskError) -> [UInt8]
-    /// The same into a buffer, whose memory is used again if it has that size.
+    /// Reads exactly `byteCount` bytes into a buffer, reusing its memory if it already has that
+    /// size.
     mutating func read(
         _ file: String, offset: Int, byteCount: Int, into buffer: inout [UInt8]
     ) throws(DiskError)
-    /// Makes a file of zeroes, allocated and synced; one of that name is replaced.
+    /// Creates an allocated, synced file of zeroes, replacing any file of that name.
     mutating func create(_ file: String, byteCount: Int) throws(DiskError)
-    /// Writes all bytes, growing the file if need be (a missing one is made). Not synced.
+    /// Writes all bytes without syncing, and creates or extends the file if necessary.
     mutating func write(_ file: String, offset: Int, bytes: [UInt8]) throws(DiskError)
     /// Makes the file's content and size durable.
     mutating func sync(_ file: String) throws(DiskError)
-    /// Gives a file another name, replacing what had it. Durable after `syncDirectory`.
+    /// Renames a file, replacing any file of the new name. Durable after `syncDirectory`.
     mutating func rename(_ file: String, to name: String) throws(DiskError)
-    /// Removes a file; a missing one is no error. Durable after `syncDirectory`.
+    /// Removes a file if it exists. Durable after `syncDirectory`.
     mutating func remove(_ file: String) throws(DiskError)
     /// Makes creations, renames and removals durable.
     mutating func syncDirectory() throws(DiskError)
 }
 
 extension Disk {
-    /// With new memory each time.
+    /// The default implementation, which allocates a new buffer for each read.
     public mutating func read(
         _ file: String, offset: Int, byteCount: Int, into buffer: inout [UInt8]
     ) throws(DiskError) {
@@ -33,26 +35,26 @@ extension Disk {
     }
 }
 
-/// A failed disk call.
+/// The failure of a file system call.
 public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What kind of failure it is.
+    /// The category of a failure.
     public enum Kind: Equatable, Sendable {
-        /// There is no such file.
+        /// The file does not exist.
         case missing
-        /// The file ends before the bytes asked for.
+        /// The file ends before the requested range.
         case tooShort
         /// The disk or quota is full.
         case noSpace
-        /// Anything else, with the system's number.
+        /// Any other failure, with its `errno`.
         case system(Int32)
     }
-    /// What kind of failure it is.
+    /// The category of the failure.
     public var kind: Kind
     /// The call that failed ("write", "sync").
     public var call: String
-    /// The file it was about.
+    /// The file that the call operated on.
     public var file: String
-    /// The system's words.
+    /// The system's error message.
     public var reason: String
 
     /// Creates an error.
@@ -63,11 +65,11 @@ public struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
         self.reason = reason
     }
 
-    /// Names call, file and reason.
+    /// The error text, with the call, the file and the reason.
     public var description: String { "\(call) of \(file) failed: \(reason)" }
 }
 
-/// One call to a disk.
+/// A single call of a `Disk` method, as a value.
 public enum DiskStep: Equatable, Sendable {
     /// See `Disk.create`.
     case create(file: String, byteCount: Int)
@@ -85,23 +87,23 @@ public enum DiskStep: Equatable, Sendable {
     case syncDirectory
 }
 
-/// Operations of one lane run one after the other; lanes run side by side.
+/// A queue for disk operations. Operations in one lane run in order; lanes run concurrently.
 public enum DiskLane: Equatable, Sendable {
-    /// The log's batches: nothing slow may stand before them.
+    /// The log's batches, which must never wait behind slow work.
     case log
-    /// Preparing segments, reading back: short work that the log may wait for.
+    /// Short work that the log may wait for: preparing segments and reading entries back.
     case background
-    /// Removing whole snapshots: it may take long, and the log doesn't wait for it.
+    /// Long work that the log does not wait for, such as removing snapshots.
     case bulk
 }
 
-/// Calls to be made in order; the first failure ends the operation.
+/// A sequence of disk steps that runs in order and stops at the first failure.
 public struct DiskOperation: Equatable, Sendable {
-    /// Names it in the completion.
+    /// The ID that identifies the operation in its `DiskCompletion`.
     public var id: UInt64
-    /// Where it queues.
+    /// The lane that runs the operation.
     public var lane: DiskLane
-    /// The calls.
+    /// The steps, in execution order.
     public var steps: [DiskStep]
 
     /// Creates an operation.
@@ -111,7 +113,7 @@ public struct DiskOperation: Equatable, Sendable {
         self.steps = steps
     }
 
-    /// Makes the calls.
+    /// Runs the steps on a disk, and returns the result.
     public func perform(on disk: inout some Disk) -> DiskCompletion {
         var buffers: [[UInt8]] = []
         do throws(DiskError) {
@@ -136,11 +138,11 @@ public struct DiskOperation: Equatable, Sendable {
     }
 }
 
-/// How an operation ended.
+/// The result of a `DiskOperation`.
 public struct DiskCompletion: Equatable, Sendable {
-    /// Which one.
+    /// The ID of the operation.
     public var operation: UInt64
-    /// The buffers read, or what failed.
+    /// One buffer per read step, or the first error.
     public var result: Result<[[UInt8]], DiskError>
 
     /// Creates a completion.
@@ -151,7 +153,7 @@ public struct DiskCompletion: Equatable, Sendable {
 }
 
 extension Disk {
-    /// Reads a small file whole; nil if it does not exist.
+    /// Reads all of a small file, or returns nil if it does not exist.
     package mutating func contents(of file: String) throws(LogError) -> [UInt8]? {
         do throws(DiskError) {
             guard let size = try byteCount(of: file) else { return nil }

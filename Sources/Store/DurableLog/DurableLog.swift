@@ -1,63 +1,66 @@
 import Bounds
 
-//  DurableLog: the member's log and snapshots on disk, as a state machine.
+// DurableLog: a member's write-ahead log and snapshot files, as a state machine.
 //
-//  `DurableLog` decides what is written where and what a completed write proves; it performs no
-//  I/O. It yields `DiskOperation`s, which a thread (or a simulated disk) carries out blindly, and
-//  takes their completions. `LogRecovery` reads a directory back when a member starts.
+// `DurableLog` decides what to write where, and what a completed write guarantees; it performs no
+// I/O. It emits `DiskOperation`s, which a thread or a simulated disk executes without interpreting
+// them, and consumes their completions. `LogRecovery` reads a directory at startup.
 //
-//  What it promises
-//  - A token completes only when its records, and all before them, are on the platters.
-//  - One stream holds entries, term and vote, truncations and the log's base, in the order they
-//    were decided; a prefix of the stream is what survives a crash.
-//  - At most one batch is unsynced at any time, and a sector that was synced isn't rewritten before
-//    nothing needs its segment. So a torn tail can be told from corruption: a tear has no valid
-//    frame behind it.
-//  - Any error of a write or a sync ends the log for good: after a failed `fsync` the kernel may
-//    have dropped the data and marked the pages clean.
-//  - A full disk doesn't: segments are prepared ahead, so it is known while the present one has room,
-//    and nothing that was promised is in the one that can't be made. See `shortage`.
+// Guarantees
+// - A token completes only when its records and all earlier ones are durable.
+// - A single stream holds entries, term and vote, truncations and the log base, in the order in
+//   which they were appended. A crash preserves a prefix of the stream.
+// - At most one batch is unsynced at any time, and a synced sector is not rewritten until its
+//   segment is obsolete. Recovery can therefore distinguish a torn write from corruption: no valid
+//   batch follows a torn one.
+// - Any write or sync error stops the log permanently, because after a failed `fsync` the kernel
+//   may have dropped the data and marked the pages clean.
+// - A full disk does not stop the log. Segments are preallocated, so the log detects it while the
+//   active segment still has space, and the segment that failed holds no acknowledged data. See
+//   `shortage`.
 //
-//  What it doesn't do
-//  - It doesn't know what entries mean; their bytes and the configuration are opaque.
-//  - It doesn't clear a segment that is used again: what an earlier life left there has lower
-//    numbers and another checksum, see `LogRecovery`.
+// Non-goals
+// - The log does not interpret entries; their bytes and the configuration are opaque.
+// - The log does not clear a recycled segment. Stale batches have lower numbers and another
+//   checksum seed; see `LogRecovery`.
 //
-//  docs/internals/storage-format.md describes every byte.
+// docs/internals/storage-format.md specifies the format.
 
-/// How the log uses its disk.
+/// The segment and batch sizes of a log.
 public struct DurableLogSettings: Equatable, Sendable {
     /// Size of a segment file, fixed when it is created.
     public var segmentByteCount = 16 << 20
-    /// Size beyond which a batch takes no further record. A larger one keeps the disk from others: with
-    /// 256 KiB the longest put beside a follower that catches up is half as long as with 4 MiB, and a
-    /// bulk load takes a tenth longer. A batch of a few large entries may grow to three times this.
+    /// The payload size at which a batch is closed. Larger batches block the disk for longer: while
+    /// a follower catches up, the slowest put takes half as long with 256 KiB as with 4 MiB, and a
+    /// bulk load takes a tenth longer. A batch of a few large entries may reach three times this
+    /// size.
     public var maxBatchPayloadBytes = 256 << 10
-    /// How many segments that nothing needs any more are kept to become the next ones: as many as
-    /// usually lie between two snapshots. A restart reads them, for it can't know that they are empty.
+    /// The number of obsolete segments kept for recycling, about as many as the log fills between
+    /// two snapshots. Recovery must read them, because it cannot know that they are empty.
     public var maxReadySegments = 4
 
-    /// The defaults.
+    /// Creates the default settings.
     public init() {}
 }
 
-/// What the log wants its owner to do or to know.
+/// An operation that the log's owner must execute, or an event that it must handle.
 public enum LogOutput: Equatable, Sendable {
-    /// Carry this out and report `completed`.
+    /// The owner must execute this operation and pass the result to `completed`.
     case perform(DiskOperation)
-    /// The append with this token and all before it are on disk.
+    /// The append with this token and all earlier ones are durable.
     case durable(token: UInt64)
-    /// The entries asked for by `read`.
+    /// The entries that `read` requested.
     case entries(request: UInt64, [LogEntry])
-    /// The entries asked for can't be had (they were compacted meanwhile).
+    /// The entries that `read` requested are unavailable, because they were compacted meanwhile.
     case entriesGone(request: UInt64)
-    /// There is no room for a further segment, or there is again: see `DurableLog.shortage`.
+    /// The disk has become too full for another segment, or has space again; see
+    /// `DurableLog.shortage`.
     case roomChanged
-    /// The log is at its end; the member must stop.
+    /// The log has failed permanently; the member must stop.
     case failed(LogError)
 }
 
-/// The log of one member while it runs.
+/// The write-ahead log of a running member.
 public struct DurableLog: ~Copyable {
     private enum Purpose {
         case batch(removableThrough: UInt64?)
@@ -69,19 +72,19 @@ public struct DurableLog: ~Copyable {
         var frame: BatchFrame
         var tokens: [UInt64] = []
         var entries: ClosedRange<UInt64>?
-        /// Of all that it writes, also what was truncated meanwhile.
+        /// The highest entry in the batch, including entries that were truncated later.
         var highestEntry: UInt64 = 0
         var resets = false
         var removableThrough: UInt64?
-        /// Term and vote, and the base, once this batch is written; nil where it changes nothing.
+        /// The vote and the base after this batch; each is nil if the batch does not change it.
         var vote: RecordedVote?
         var base: LogBase?
-        /// What was known to be committed when its last record was queued. A later value may
-        /// speak of entries that a later batch has yet to put in place of this one's.
+        /// The commit index when the batch's last record was queued. A later value could cover
+        /// entries of this batch that a later batch has yet to replace.
         var commitIndex: UInt64 = 0
 
-        // Here, so that the batch is changed where it stands: read and written by parts in a queue
-        // it is copied for each entry.
+        // This is a method so that the batch is mutated in place. Accessing its fields one by one
+        // through the queue copies it for each entry.
         mutating func append(_ entry: borrowing LogEntry) {
             frame.append(entry: entry)
             let first = entries?.lowerBound ?? entry.index
@@ -91,17 +94,18 @@ public struct DurableLog: ~Copyable {
     }
 
     private static var maxExpectedBatchByteCount: Int { 1 << 20 }
-    /// Large entries share a sync up to this number, although their batch is over its usual size.
+    /// An oversized batch still accepts entries up to this count, so that large entries share a
+    /// sync.
     private static var fewEntries: Int { 8 }
 
     private let settings: DurableLogSettings
     private let identity: DirectoryIdentity
     private let epoch: UInt64
-    /// As of the last append.
+    /// The vote and the base as of the last append.
     private var vote: RecordedVote
     private var base: LogBase
-    /// As of the last batch handed to the disk: what a new segment begins with. Records still
-    /// queued must not show there before their turn.
+    /// The vote and the base as of the last batch submitted to the disk. A new segment starts with
+    /// these, because queued records must not appear there out of order.
     private var writtenVote: RecordedVote
     private var writtenBase: LogBase
     private var queue: [OpenBatch] = []
@@ -113,31 +117,33 @@ public struct DurableLog: ~Copyable {
             segmentSeed = seed(segment)
         }
     }
-    // Of that segment, for each batch in it.
+    // The active segment's file name and checksum seed, cached because every batch needs them.
     private var segmentFile: String
     private var segmentSeed: UInt32
     private var offset: Int
-    /// What the next batch says is synced: everything before it, or, in the first one after a
-    /// restart, everything before the batch that it says again.
+    /// The sync watermark of the next batch: the end of the previous batch or, after a restart, the
+    /// start of the batch that it repeats.
     private var previousEnd: (segment: UInt64, offset: Int)
-    /// Prepared and not yet begun, ascending.
+    /// The prepared, unused segments in ascending order.
     private var ready: [UInt64] = []
     private var isPreparingSegment = false
-    /// Why no further segment can be made: the disk is full. Nil while one is ready or may be made. What
-    /// is left of the present segment is all that can be written then.
+    /// The error that prevented allocating another segment on a full disk, or nil if a segment is
+    /// ready or can be allocated. While it is set, only the rest of the active segment is writable.
     public private(set) var shortage: DiskError?
-    /// By its case: to compare an error with nil copies it.
+    /// Whether `shortage` is set. It matches the case, because comparing an error with nil copies
+    /// it.
     public var isShortOfRoom: Bool { if case .some = shortage { true } else { false } }
-    /// Whether to try to make one although the last try found no room.
+    /// Whether to retry allocating a segment although the last attempt found the disk full.
     private var triesForRoom = false
-    /// Nothing needs them any more; they become the next ones. Ascending, and below all others.
+    /// Obsolete segments that will be recycled, in ascending order. They precede all segments in
+    /// use.
     private var spares: [UInt64] = []
-    /// To be removed, ascending, and below all spares.
+    /// Obsolete segments that will be removed, in ascending order. They precede all spares.
     private var unneeded: [UInt64] = []
-    /// Whether something leaves the log's old end. One thing does at a time: should it fail, a later one
-    /// that was carried out all the same would leave a gap.
+    /// Whether an operation is removing or recycling the oldest segments. Only one runs at a time,
+    /// because a later one that succeeded after a failure would leave a gap.
     private var isShorteningLog = false
-    /// Segments from here on were begun by this run; they have the size that its settings say.
+    /// The first segment that this process started. It and all later ones have the configured size.
     private let firstOwnSegment: UInt64
     private var nextBatchNumber: UInt64
     private var locations: BatchIndex
@@ -146,20 +152,23 @@ public struct DurableLog: ~Copyable {
     private var isWriting = false
     private var writingTokens: [UInt64] = []
     private var hasUnmarkedBatch = false
-    /// Batches resemble the one before; what grows step by step is copied at each.
+    /// The capacity to reserve for the next batch, estimated from the previous one. A growing
+    /// buffer would be copied repeatedly.
     private var expectedBatchByteCount = 0
     private var nextOperationID: UInt64 = 1
     private var failure: LogError?
-    /// By its case: to compare an error with nil copies it.
+    /// Whether `failure` is set. It matches the case, because comparing an error with nil copies
+    /// it.
     private var hasFailed: Bool { if case .some = failure { true } else { false } }
     private var outputs: [LogOutput] = []
 
-    /// Continues a recovered log. The first batch opens a new epoch, so nothing a torn tail left
-    /// behind can be mistaken for what is written from now on. It says again what the last batch
-    /// says, whose sync may have failed; until it is on disk, nothing behind
-    /// `RecoveredLog.provenIndex` may be relied upon.
+    /// Continues a recovered log.
     ///
-    /// - Parameter token: completes with that first batch.
+    /// The first batch opens a new epoch, so that the remains of a torn write cannot be mistaken
+    /// for new batches. It repeats the last recovered batch, whose sync may have failed. Until it
+    /// is durable, the caller must not rely on entries after `RecoveredLog.provenIndex`.
+    ///
+    /// - Parameter token: Completes when that first batch is durable.
     public init(
         continuing recovered: RecoveredLog, identity: DirectoryIdentity,
         settings: DurableLogSettings, token: UInt64? = nil
@@ -186,7 +195,8 @@ public struct DurableLog: ~Copyable {
         queue[0].tokens = token.map { [$0] } ?? []
     }
 
-    /// In one batch, whatever its size: a crash between two could take away what was acknowledged.
+    /// Repeats the last recovered batch as a single batch of any size, because a crash between two
+    /// batches could lose acknowledged entries.
     private mutating func repeatLastBatch(_ recovered: RecoveredLog) {
         if recovered.lastBatchResets {
             queue[0].frame.append(vote: vote)
@@ -208,10 +218,10 @@ public struct DurableLog: ~Copyable {
         queue[0].entries = recovered.provenIndex + 1...recovered.lastIndex
     }
 
-    /// Bytes accepted but not yet known to be on disk.
+    /// The number of bytes queued for writing.
     public var unsyncedByteCount: Int { queue.reduce(0) { $0 + $1.frame.byteCount } }
 
-    /// Whether nothing is under way.
+    /// Whether no batch is queued or being written.
     public var isIdle: Bool { queue.isEmpty && !isWriting }
 
     /// Whether an idle marker would protect the last batch (see `writeMarker`).
@@ -221,11 +231,12 @@ public struct DurableLog: ~Copyable {
 
     /// Records to append as one unit; all may be absent, which makes a barrier.
     public struct Append: Sendable {
-        /// Term and vote from now on.
+        /// The new term and vote.
         public var vote: RecordedVote?
-        /// A snapshot that replaces the whole log; its file is durable already.
+        /// The base of a snapshot that replaces the whole log. The snapshot file must already be
+        /// durable.
         public var reset: LogBase?
-        /// Entries behind this index no longer exist.
+        /// The last index to keep; later entries are discarded.
         public var truncation: UInt64?
         /// New entries, consecutive.
         public var entries: [LogEntry]
@@ -242,14 +253,15 @@ public struct DurableLog: ~Copyable {
         }
     }
 
-    /// Queues records; `durable(token)` follows when they are on disk.
+    /// Queues records. The log emits `durable(token)` once they are on disk.
     ///
-    /// - Parameter commitIndex: recorded beside them, so that a restart knows what it may apply.
+    /// - Parameter commitIndex: Stored with the records, so that a restarted member knows which
+    ///   entries it may apply.
     public mutating func append(_ append: Append, token: UInt64, commitIndex: UInt64) {
         guard !hasFailed else { return }
         self.commitIndex = max(self.commitIndex, commitIndex)
         if let newVote = append.vote {
-            precondition(newVote.term >= vote.term, "a recorded term never decreases")
+            precondition(newVote.term >= vote.term, "the recorded term must not decrease")
             vote = newVote
             openBatchIfNeeded()
             queue[queue.count - 1].frame.append(vote: newVote)
@@ -272,8 +284,8 @@ public struct DurableLog: ~Copyable {
         finishAppend(token: token)
     }
 
-    /// Moves the log's base forward; segments that lie wholly before it are removed once that is
-    /// recorded. A durable snapshot must cover the entries.
+    /// Advances the log's base. Segments entirely before it are released once the new base is
+    /// durable. A durable snapshot must cover their entries.
     public mutating func compact(to newBase: LogBase) {
         guard !hasFailed, newBase.index > base.index else { return }
         base = newBase
@@ -283,8 +295,9 @@ public struct DurableLog: ~Copyable {
         queue[queue.count - 1].removableThrough = newBase.index
     }
 
-    /// Writes an empty batch behind the last one. It claims the last batch as synced, so that later
-    /// rot in that batch can't be taken for a torn write. To be called when the log has been idle.
+    /// Writes an empty marker batch, whose sync watermark covers the last batch. Later corruption
+    /// of that batch then cannot be mistaken for a torn write. Call this when the log has been
+    /// idle.
     public mutating func writeMarker() {
         guard !hasFailed, wantsMarker else { return }
         hasUnmarkedBatch = false
@@ -292,12 +305,12 @@ public struct DurableLog: ~Copyable {
     }
 
     private mutating func openBatchIfNeeded() {
-        // Not `queue.last`, which would copy the batch.
+        // Avoid `queue.last`, which would copy the batch.
         if let last = queue.indices.last {
             let bytes: Int = queue[last].frame.payloadByteCount
             if bytes < settings.maxBatchPayloadBytes { return }
             let hasFew: Bool = (queue[last].entries?.count ?? 0) < Self.fewEntries
-            // With its last entry, it must still fit into a segment.
+            // The batch must still fit into a segment after its last entry is added.
             let limit: Int = min(3 * settings.maxBatchPayloadBytes, settings.segmentByteCount / 4)
             if hasFew, bytes < limit { return }
             Bound.batchBytes.reached()
@@ -326,28 +339,30 @@ public struct DurableLog: ~Copyable {
         if let last = queue.indices.last {
             queue[last].tokens.append(token)
         } else if isWriting {
-            writingTokens.append(token)  // A barrier: the write under way is the last before it.
+            writingTokens.append(token)  // A barrier completes with the write in progress.
         } else {
             outputs.append(.durable(token: token))
         }
     }
 
-    // MARK: - A full disk
+    // MARK: - Full disk
 
-    /// Looks once more whether there is room for a further segment. To be called now and then while
-    /// there is a `shortage`; nothing else tells that an operator has made room.
+    /// Retries allocating a segment. Call this periodically during a `shortage`, because the log
+    /// cannot otherwise detect that an operator has freed disk space.
     public mutating func lookForRoom() { triesForRoom = isShortOfRoom }
 
-    /// Whether older segments than the present one are kept: a snapshot would set them free.
+    /// Whether the log retains segments before the active one, which a snapshot would release.
     public var hasOlderSegments: Bool { locations.segmentCount > 1 }
 
-    /// Bytes of entries, each with its `LogEntry.recordByteCount`, that the present segment still takes.
+    /// Returns how many bytes of entries, measured by `LogEntry.recordByteCount`, still fit into
+    /// the active segment.
     ///
-    /// - Parameter withReserve: whether the last eighth counts. It is left for what consensus itself must
-    ///   record while the disk is full: votes, and entries that begin a term or change the membership.
+    /// - Parameter withReserve: Whether to include the last eighth of the segment. It is reserved
+    ///   for what consensus must record while the disk is full: votes, a term's first entry and
+    ///   membership changes.
     public func remainingEntryBytes(withReserve: Bool) -> Int {
         let whole = settings.segmentByteCount
-        // A batch has a header, a trailer and part of a sector that stays empty.
+        // Each batch has a header, a trailer and up to a sector of padding.
         let frame = 2 * LogFormat.sectorByteCount
         let left = whole - offset - unsyncedByteCount - (withReserve ? 0 : whole / 8) - frame
         let batch = settings.maxBatchPayloadBytes
@@ -356,7 +371,7 @@ public struct DurableLog: ~Copyable {
 
     // MARK: - Reading back
 
-    /// Asks for entries that are no longer in memory. Only durable ones may be asked for.
+    /// Requests entries that are no longer in memory. They must be durable.
     public mutating func read(_ range: ClosedRange<UInt64>, request: UInt64) {
         guard let found = locations.covering(range) else {
             outputs.append(.entriesGone(request: request))
@@ -374,7 +389,7 @@ public struct DurableLog: ~Copyable {
 
     // MARK: - Operations
 
-    /// Takes out what the log wants done since the last call.
+    /// Starts pending work, and moves the outputs since the last call into `sink`.
     public mutating func drain(into sink: inout [LogOutput]) {
         removeSegmentsIfNeeded()
         prepareSegmentIfNeeded()
@@ -384,10 +399,10 @@ public struct DurableLog: ~Copyable {
         outputs.removeAll(keepingCapacity: true)
     }
 
-    /// Takes the outcome of an operation in.
+    /// Handles the completion of a disk operation.
     public mutating func completed(_ completion: DiskCompletion) {
         guard let purpose = inFlight.removeValue(forKey: completion.operation) else {
-            preconditionFailure("an operation completed that was never begun")
+            preconditionFailure("received a completion for an unknown disk operation")
         }
         guard !hasFailed else { return }
         switch completion.result {
@@ -399,10 +414,10 @@ public struct DurableLog: ~Copyable {
     private mutating func failed(_ purpose: Purpose, _ error: DiskError) {
         switch (purpose, error.kind) {
         case (.read(let request, _, _), .missing):
-            // A segment that was removed while the read was queued.
+            // The segment was removed while the read was queued.
             outputs.append(.entriesGone(request: request))
         case (.prepareSegment(_, isNew: true), .noSpace):
-            // It holds nothing yet; the next try makes it from the beginning.
+            // The segment has no data yet; the next attempt recreates it.
             isPreparingSegment = false
             if !isShortOfRoom { outputs.append(.roomChanged) }
             shortage = error
@@ -445,7 +460,7 @@ public struct DurableLog: ~Copyable {
             else {
                 let error = LogError.corrupt(
                     file: SegmentName.file(location.segment), offset: location.offset,
-                    reason: "a batch that was synced no longer matches its checksum")
+                    reason: "a synced batch no longer matches its checksum")
                 failure = error
                 outputs.append(.failed(error))
                 return
@@ -475,10 +490,10 @@ public struct DurableLog: ~Copyable {
         outputs.append(.perform(operation))
     }
 
-    /// Sees to it that a segment is ready before the log needs one.
+    /// Prepares the next segment before the log needs it.
     private mutating func prepareSegmentIfNeeded() {
         guard !hasFailed, !isPreparingSegment else { return }
-        // A spare needs no room.
+        // Recycling a spare needs no free disk space.
         guard spares.isEmpty || (!isShorteningLog && unneeded.isEmpty) else { return }
         guard !spares.isEmpty || (ready.isEmpty && (!isShortOfRoom || triesForRoom)) else { return }
         triesForRoom = false
@@ -495,10 +510,9 @@ public struct DurableLog: ~Copyable {
         ).encoded()
         isPreparingSegment = true
         if !isNew { isShorteningLog = true }
-        // The name is durable before the header changes: a crash could bring a spare's old name back,
-        // and with it a segment that says it is another one. The header is synced before the first
-        // batch exists: should that one's sync fail, the one that says it again must still be found
-        // behind it.
+        // Sync the new name before changing the header, because a crash could otherwise restore a
+        // spare's old name with a header for another segment. Sync the header before the first
+        // batch, because if that batch's sync fails, recovery must still find its repetition.
         begin(
             [
                 source, .syncDirectory, .write(file: file, offset: 0, bytes: header),
@@ -509,7 +523,7 @@ public struct DurableLog: ~Copyable {
     private mutating func startWriting() {
         guard !hasFailed, !isWriting, !queue.isEmpty else { return }
         if offset + queue[0].frame.byteCount > settings.segmentByteCount {
-            guard !ready.isEmpty else { return }  // Its preparation is under way.
+            guard !ready.isEmpty else { return }  // The next segment is being prepared.
             Bound.segmentBytes.reached()
             segment = ready.removeFirst()
             offset = LogFormat.sectorByteCount
@@ -530,7 +544,8 @@ public struct DurableLog: ~Copyable {
             syncedSegment: previousEnd.segment, syncedOffset: UInt64(previousEnd.offset),
             commitIndex: batch.commitIndex)
         precondition(
-            start + frame.count <= settings.segmentByteCount, "a batch outgrows its segment")
+            start + frame.count <= settings.segmentByteCount,
+            "the batch does not fit into its segment")
         if let entries = batch.entries {
             locations.add(
                 BatchLocation(
@@ -551,9 +566,9 @@ public struct DurableLog: ~Copyable {
             purpose: .batch(removableThrough: batch.removableThrough))
     }
 
-    /// Lets go of segments whose entries all lie at or before `index`, now that the base that makes
-    /// them unnecessary is on disk. Some become the next ones: writing a file of zeroes for each
-    /// took as much of the disk as the log itself.
+    /// Releases the segments whose entries are all at or before `index`, once the base that makes
+    /// them obsolete is durable. Some are recycled, because zero-filling every new segment took as
+    /// much disk bandwidth as the log itself.
     private mutating func releaseSegments(through index: UInt64) {
         let released = locations.removeSegments(through: index, keeping: segment)
         spares += released.filter { $0 >= firstOwnSegment }
@@ -570,7 +585,7 @@ public struct DurableLog: ~Copyable {
         let removable = unneeded
         unneeded = []
         begin(
-            // In order, each for good: a crash between them must not leave a gap.
+            // Remove in order and sync after each, so that a crash cannot leave a gap.
             removable.flatMap { [.remove(file: SegmentName.file($0)), .syncDirectory] },
             lane: .background, purpose: .removeSegments)
     }

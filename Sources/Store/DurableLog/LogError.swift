@@ -1,14 +1,14 @@
-/// Why a log can't be opened or can't go on. Every message names the file and what to do.
+/// An error that prevents opening or continuing a log. Each message names the file and the remedy.
 public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A disk call failed.
+    /// A file system call failed.
     case disk(DiskError)
-    /// Bytes that were synced are damaged.
+    /// Synced data is damaged.
     case corrupt(file: String, offset: Int, reason: String)
-    /// A file that must exist doesn't.
+    /// A required file does not exist.
     case missing(file: String, reason: String)
     /// The directory belongs to another member or cluster.
     case foreign(file: String, reason: String)
-    /// The files were written by another version.
+    /// The file has another format version.
     case unsupportedVersion(file: String, found: UInt32, supported: UInt32)
 
     /// The file, the cause and the remedy.
@@ -35,8 +35,9 @@ public enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
             "\(file): \(reason); check --data-dir, --name and --initial-cluster"
         case .unsupportedVersion(let file, let found, let supported):
             """
-            \(file) has format version \(found), this program reads \(supported); start the \
-            version that wrote it; to move its keys, without leases and history, use etcdctl make-mirror
+            \(file) has format version \(found), but this release reads \(supported); start the \
+            release that wrote it. To copy its keys without leases and history, use \
+            etcdctl make-mirror
             """
         }
     }

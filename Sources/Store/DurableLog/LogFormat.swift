@@ -1,24 +1,25 @@
 import ByteCoding
 
-/// The bytes of a segment: a header sector, then batches, each beginning on a sector.
+/// The layout of a segment: a header sector, followed by sector-aligned batches.
 enum LogFormat {
     static let version: UInt32 = 2
-    /// A batch begins on a sector of its own, so that a write never touches a synced sector.
+    /// The alignment of batches, which ensures that a write never touches a synced sector.
     static let sectorByteCount = 512
     static let segmentMagic: [UInt8] = Array("MARTLOG\n".utf8)
     static let batchMagic: UInt32 = 0x3142_4C4D  // "MLB1"
     static let batchHeaderByteCount = 24
     static let batchTrailerByteCount = 36
-    /// Indexes, terms and the numbers of batches, segments and epochs never come near this, so that
-    /// counting on from one that was read can't overflow.
+    /// The upper bound on indexes, terms, and batch, segment and epoch numbers. Real values never
+    /// approach it, and it ensures that incrementing a value read from disk cannot overflow.
     static let maxNumber: UInt64 = 1 << 62
 
     static func roundUpToSector(_ count: Int) -> Int {
         (count + sectorByteCount - 1) / sectorByteCount * sectorByteCount
     }
 
-    /// Checksums begin with where they stand, so that a misdirected write doesn't verify, and with
-    /// the directory's random id, so that no client can put bytes into a value that would.
+    /// Returns the checksum seed of a segment. It includes the segment number, so that a
+    /// misdirected write fails verification, and the random directory ID, so that a client cannot
+    /// forge a valid batch inside a value.
     static func seed(segment: UInt64, directory: DirectoryID) -> UInt32 {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: segment)
@@ -48,7 +49,7 @@ struct SegmentHeader: Equatable {
     var number: UInt64
     var epoch: UInt64
     var identity: DirectoryIdentity
-    /// Size of the file, so that one that was cut short is noticed.
+    /// The size of the file, which lets recovery detect truncation.
     var byteCount: UInt64
 
     func encoded() -> [UInt8] {
@@ -110,7 +111,7 @@ package enum LogRecord: Equatable {
 }
 
 extension LogRecord {
-    /// The largest index or term in it.
+    /// The largest index or term in the record.
     var largestNumber: UInt64 {
         switch self {
         case .vote(let vote): vote.term
@@ -121,7 +122,7 @@ extension LogRecord {
     }
 }
 
-/// A batch while it is put together, and the way back.
+/// Builds the encoding of a batch, and parses encoded batches.
 struct BatchFrame {
     private enum Tag {
         static let vote: UInt8 = 1
@@ -131,10 +132,13 @@ struct BatchFrame {
         static let reset: UInt8 = 5
     }
 
-    /// Room for the header, then the payload.
+    /// A placeholder for the header, followed by the payload.
     private var bytes: [UInt8] = []
 
-    /// - Parameter expectedByteCount: memory to set aside; a batch that has to grow is copied.
+    /// Creates an empty batch.
+    ///
+    /// - Parameter expectedByteCount: The capacity to reserve, because growing the buffer copies
+    ///   it.
     init(expectedByteCount: Int = 0) {
         bytes.reserveCapacity(expectedByteCount)
         bytes += repeatElement(0, count: LogFormat.batchHeaderByteCount)
@@ -160,7 +164,7 @@ struct BatchFrame {
 
     mutating func append(entry: borrowing LogEntry) {
         let (index, term) = (entry.index, entry.term)
-        // In one piece: five cost 400 instructions more.
+        // Append once; five separate appends cost 400 more instructions.
         entry.bytes.withUnsafeBytes { content in
             let byteCount = LogEntry.recordByteCount(content.count)
             ByteRoom.append(byteCount: byteCount, to: &bytes) { room in
@@ -177,7 +181,7 @@ struct BatchFrame {
 
     mutating func append(reset base: LogBase) { append(base, tag: Tag.reset) }
 
-    /// What every segment begins with.
+    /// Appends the vote and compaction records that start every segment.
     mutating func appendState(vote: RecordedVote, base: LogBase) {
         append(vote: vote)
         append(compaction: base)
@@ -198,7 +202,8 @@ struct BatchFrame {
         bytes.append(lengthPrefixed: base.configuration)
     }
 
-    /// Takes the finished frame out, padded to whole sectors. In place: a batch may have megabytes.
+    /// Finishes the frame in place, because a batch may have megabytes, and returns it padded to
+    /// whole sectors.
     mutating func seal(
         seed: UInt32, epoch: UInt64, batchNumber: UInt64, syncedSegment: UInt64,
         syncedOffset: UInt64, commitIndex: UInt64
@@ -221,7 +226,7 @@ struct BatchFrame {
         return frame
     }
 
-    /// A frame found in a buffer.
+    /// A verified frame in a buffer.
     struct Parsed: Equatable {
         var payload: Range<Int>
         var batchNumber: UInt64
@@ -231,13 +236,13 @@ struct BatchFrame {
         var commitIndex: UInt64
         var byteCount: Int
 
-        /// Up to where it says that the log was synced when it was written. The bytes may say
-        /// anything.
+        /// The sync watermark: the position up to which the log was synced when this batch was
+        /// written. The stored values are untrusted, so the offset is clamped.
         var claimedEnd: (segment: UInt64, offset: Int) {
             (syncedSegment, Int(clamping: syncedOffset))
         }
 
-        /// The records in order; throws where a record makes no sense in spite of its checksum.
+        /// Decodes the records in order. Throws if one is malformed despite the valid checksum.
         func records(in buffer: [UInt8]) throws(MalformedBytes) -> [LogRecord] {
             try buffer[payload].parsed { reader throws(MalformedBytes) in
                 var records: [LogRecord] = []
@@ -247,7 +252,8 @@ struct BatchFrame {
         }
     }
 
-    /// The number in what looks like a batch's header, unverified; nil if it doesn't look like one.
+    /// Returns the unverified number in the batch header at `offset`, or nil if the magic is
+    /// absent.
     static func batchNumber(in buffer: [UInt8], at offset: Int) -> UInt64? {
         guard buffer.count - offset >= LogFormat.batchHeaderByteCount,
             buffer.integer(UInt32.self, at: offset) == LogFormat.batchMagic
@@ -255,7 +261,7 @@ struct BatchFrame {
         return buffer.integer(UInt64.self, at: offset + 8)
     }
 
-    /// The frame at an offset of a segment's bytes, or nil if there is none that verifies.
+    /// Parses the frame at an offset of a segment, or returns nil if it fails verification.
     static func parse(_ buffer: [UInt8], at offset: Int, seed: UInt32) -> Parsed? {
         let header = LogFormat.batchHeaderByteCount
         let trailer = LogFormat.batchTrailerByteCount
@@ -266,7 +272,7 @@ struct BatchFrame {
         guard buffer.count - offset >= header + trailer + payloadLength else { return nil }
         let end = offset + header + payloadLength
         let checksummed = offset..<end + trailer - 4
-        // The guard above says that the buffer reaches behind `checksummed`.
+        // The guard above ensures that `checksummed` is in bounds.
         let checksum = buffer.withUnsafeBytes { bytes in
             CRC32C.extend(
                 seed,

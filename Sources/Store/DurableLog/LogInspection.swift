@@ -1,11 +1,10 @@
-/// Reads what a single write put into the log, for a harness that keeps its own account of what is
-/// on a member's disk.
+/// Decodes single log writes, for a test harness that keeps its own model of a member's disk.
 package enum LogInspection {
-    /// A batch as it was written.
+    /// A decoded batch.
     package struct Batch {
-        /// What it says, in order.
+        /// The batch's records, in order.
         package var records: [LogRecord]
-        /// What it says is committed.
+        /// The commit index in the batch's trailer.
         package var commitIndex: UInt64
 
         /// Creates a batch.
@@ -15,8 +14,8 @@ package enum LogInspection {
         }
     }
 
-    /// The batch that a write put into a segment; nil when the file is no segment or the bytes hold
-    /// no batch that verifies.
+    /// Decodes the batch in a write. Returns nil if the file is not a segment or the bytes are not
+    /// a valid batch.
     package static func batch(
         in bytes: [UInt8], writtenTo file: String, directory: DirectoryID
     ) -> Batch? {

@@ -1,30 +1,30 @@
-/// Where writing goes on after recovery.
+/// The position at which writing resumes after recovery.
 package struct LogTail: Equatable, Sendable {
     package var segment: UInt64
     package var offset: Int
     package var nextBatchNumber: UInt64
-    /// Where the last batch begins: everything before is synced for certain.
+    /// The position up to which the log is known to be synced, usually the start of the last batch.
     var provenSegment: UInt64
     var provenOffset: Int
 }
 
-/// What a directory's log says.
+/// The state that recovery read from a directory's log.
 public struct RecoveredLog: Sendable {
-    /// Term and vote.
+    /// The latest recorded term and vote.
     public internal(set) var vote: RecordedVote
-    /// What stands before the entries.
+    /// The log base, which precedes the first entry.
     public internal(set) var base: LogBase
-    /// The entries behind the base, consecutive.
+    /// The consecutive entries after the base.
     public internal(set) var entries: [LogEntry]
     /// An index known to be committed; at most the last entry's.
     public internal(set) var commitIndex: UInt64
-    /// Entries up to here are on the platters for certain. Those behind stand in the last batch: if
-    /// its sync failed, the system may show it from memory alone, marked clean, until the power
-    /// fails ("Can Applications Recover from fsync Failures?", ATC '20).
+    /// The last entry that is known to be durable. Later entries are in the last batch. If its sync
+    /// failed, the kernel may serve it from clean pages of the cache until a power loss ("Can
+    /// Applications Recover from fsync Failures?", ATC '20).
     public internal(set) var provenIndex: UInt64
     /// Whether the last batch replaced the whole log.
     var lastBatchResets: Bool
-    /// What was cut: the file and the offset of a torn batch. Nil after a clean stop.
+    /// The file and offset of the torn batch that recovery discarded; nil after a clean stop.
     public internal(set) var tornTail: String?
 
     /// Index of the last entry, or of the base.
@@ -35,15 +35,15 @@ public struct RecoveredLog: Sendable {
     var locations: BatchIndex
 }
 
-/// Reads a log back, telling a torn tail from corruption.
+/// Recovers a log, and distinguishes a torn write from corruption.
 ///
-/// A batch that doesn't verify is *torn* if no valid frame behind it claims to have been written
-/// after it was synced: it was never acknowledged, and is cut off. Otherwise it was synced once
-/// and has rotted: the member must not go on as if it hadn't existed ("Protocol-Aware
-/// Recovery for Consensus-Based Storage", FAST '18).
+/// A batch that fails verification is *torn* if no later valid batch has a sync watermark beyond
+/// it: it was never acknowledged, and is discarded. Otherwise it was synced and has since been
+/// corrupted, and the member must not continue without it ("Protocol-Aware Recovery for
+/// Consensus-Based Storage", FAST '18).
 public enum LogRecovery {
-    /// Makes a new log and then the identity; until the identity is there, a directory counts as
-    /// empty, so that a crash on the way leaves nothing to repair.
+    /// Creates a new log, and writes the identity file last. A directory without that file is
+    /// treated as empty, so a crash during initialization leaves nothing to repair.
     public static func initialize(
         _ disk: inout some Disk, identity: DirectoryIdentity, base: LogBase,
         settings: DurableLogSettings
@@ -53,7 +53,7 @@ public enum LogRecovery {
                 try disk.remove(file)
             }
             var frame = BatchFrame()
-            // No entry may be of a later term than the recorded one.
+            // The recorded term must be at least the term of every entry.
             frame.appendState(vote: RecordedVote(term: base.term, vote: 0), base: base)
             let header = SegmentHeader(
                 number: 1, epoch: 1, identity: identity,
@@ -80,8 +80,8 @@ public enum LogRecovery {
     ) throws(LogError) -> RecoveredLog {
         var scan = Scan(identity: identity)
         let numbers = try segmentNumbers(&disk)
-        // The same memory for all segments: the system takes as long for new pages as for their
-        // content.
+        // Reuse one buffer for all segments, because faulting in new pages takes as long as
+        // reading.
         var bytes: [UInt8] = []
         for (position, number) in numbers.enumerated() {
             try read(SegmentName.file(number), into: &bytes, &disk)
@@ -105,7 +105,7 @@ public enum LogRecovery {
         let numbers = files.compactMap(SegmentName.number).sorted()
         guard let first = numbers.first else {
             throw .missing(
-                file: SegmentName.file(1), reason: "the directory has an identity but no log")
+                file: SegmentName.file(1), reason: "the directory has an identity file but no log")
         }
         for (position, number) in numbers.enumerated() where number != first &+ UInt64(position) {
             throw .missing(
@@ -127,7 +127,7 @@ public enum LogRecovery {
     }
 }
 
-/// Goes through the segments in order and gathers what their records say.
+/// Scans the segments in order and replays their records.
 private struct Scan {
     enum SegmentResult {
         case used
@@ -144,17 +144,19 @@ private struct Scan {
     private var provenIndex: UInt64 = 0
     private var lastBatchResets = false
     private var locations = BatchIndex()
-    /// Segments since the last good batch. They hold none, and still go when they are passed: what is
-    /// left of a log has no gaps.
+    /// The segments scanned since the last valid batch. They hold no batch, but must be released
+    /// with the others so that the remaining log has no gaps.
     private var passed: [UInt64] = []
-    /// Where the last good batch ends.
+    /// The end of the last valid batch.
     private var end: (segment: UInt64, offset: Int) = (0, 0)
-    /// What the last good batch says is synced. Usually all before it; if it opened an epoch, and
-    /// its own sync failed as well, the batch before it isn't proven either.
+    /// The sync watermark of the last valid batch, usually that batch's start. If the batch opened
+    /// an epoch, its own sync may have failed too, so the preceding batch is not known to be
+    /// durable.
     private var proven: (segment: UInt64, offset: Int) = (0, 0)
-    /// Where something that didn't verify begins, if nothing good was found behind it so far.
+    /// The start of data that failed verification, as long as no valid batch has been found after
+    /// it.
     private var suspect: (segment: UInt64, offset: Int)?
-    /// Sectors from the last good batch to the segment at hand.
+    /// The number of sectors between the last valid batch and the current segment.
     private var passedSectors = 0
     private var tornTail: String?
 
@@ -182,24 +184,25 @@ private struct Scan {
                     file: file, reason: "the segment belongs to another member or directory")
             }
             if header.number < number {
-                // It was about to be used again, under a new name.
+                // The segment was renamed for recycling, but still has its old header.
                 try expectNoBatch(in: number, bytes: bytes)
                 return .blank
             }
             guard header.number == number, number <= LogFormat.maxNumber else {
                 throw .corrupt(
-                    file: file, offset: 0, reason: "it says it is segment \(header.number)")
+                    file: file, offset: 0, reason: "its header has segment number \(header.number)")
             }
             guard UInt64(bytes.count) == header.byteCount else {
                 throw .corrupt(
                     file: file, offset: bytes.count,
-                    reason: "it has \(bytes.count) bytes, but was made with \(header.byteCount)")
+                    reason:
+                        "it has \(bytes.count) bytes, but its header declares \(header.byteCount)")
             }
         }
         passed.append(number)
         var offset = LogFormat.sectorByteCount
         while let next = nextBatch(in: bytes, of: header, from: offset, seed: seed) {
-            // The segment before this one ended early only to make room.
+            // The previous segment ended early only because the next batch did not fit.
             suspect = nil
             passedSectors = 0
             let batch = next.batch
@@ -214,7 +217,7 @@ private struct Scan {
         return .used
     }
 
-    /// The batch at an offset, or one behind it that repeats what stood there.
+    /// Returns the batch at an offset, or a later batch that repeats the one that was lost there.
     private func nextBatch(
         in bytes: [UInt8], of segment: SegmentHeader, from offset: Int, seed: UInt32
     ) -> (batch: BatchFrame.Parsed, offset: Int)? {
@@ -224,12 +227,12 @@ private struct Scan {
         return firstBatch(in: bytes, from: offset, seed: seed) { repeats($0, in: segment) }
     }
 
-    /// The first batch at the start of a sector, from an offset on, of which a condition holds.
+    /// Returns the first sector-aligned batch at or after an offset that satisfies a condition.
     ///
-    /// What a segment's earlier life left there has lower numbers, and isn't summed up. Each batch
-    /// takes a sector at least, so none can have a number beyond the sectors that were passed: a
-    /// client that stores what looks like the beginnings of batches has to guess numbers that come
-    /// up at a restart, and makes that slower at most.
+    /// Stale batches in a recycled segment have lower numbers and are skipped without computing
+    /// their checksums. Each batch occupies at least one sector, so a candidate's number can exceed
+    /// the expected one by at most the sectors skipped. A client that stores imitation batch
+    /// headers must guess these numbers, and can at worst slow down a restart.
     private func firstBatch(
         in bytes: [UInt8], from first: Int, seed: UInt32,
         where isWanted: (BatchFrame.Parsed) -> Bool
@@ -255,31 +258,32 @@ private struct Scan {
         return batch.batchNumber == expected && batch.epoch >= epoch
     }
 
-    /// The batch that opens an epoch says again all that was said behind the place it claims as
-    /// synced. What never reached the platters there isn't missed.
+    /// Returns whether a batch opens an epoch. Such a batch repeats everything after its sync
+    /// watermark, so nothing is lost if the original never reached the disk.
     private func repeats(_ batch: BatchFrame.Parsed, in segment: SegmentHeader) -> Bool {
         guard let expected = nextBatchNumber else {
-            // The segments before this one were removed when nothing was needed of them any more.
+            // The earlier segments were removed after they became obsolete.
             return batch.epoch > segment.epoch && batch.syncedSegment < segment.number
         }
         return batch.batchNumber > expected && batch.epoch > epoch
             && batch.claimedEnd <= end
     }
 
-    /// Behind the last good batch of a segment only a torn batch may stand.
+    /// Checks the rest of a segment: only a torn batch may follow the last valid one.
     private mutating func noteGarbage(
         in number: UInt64, bytes: [UInt8], from offset: Int
     ) throws(LogError) {
         suspect = (number, offset)
         try expectNothing(in: number, bytes: bytes, from: offset)
-        // What doesn't begin as the next batch would was left by an earlier life of the segment.
+        // Data without the next batch number is stale content of a recycled segment, not a torn
+        // write.
         if let found = BatchFrame.batchNumber(in: bytes, at: offset), found == nextBatchNumber {
             tornTail = "\(SegmentName.file(number)) at byte \(offset)"
         }
     }
 
-    /// A header that doesn't verify is torn if the segment is still empty. Any valid frame behind it
-    /// proves that it was synced, and has rotted.
+    /// Checks that a segment with an invalid header is empty, which means that the header is torn.
+    /// Any valid batch proves that the header was synced and later corrupted.
     private mutating func expectNoBatch(in number: UInt64, bytes: [UInt8]) throws(LogError) {
         let seed = LogFormat.seed(segment: number, directory: identity.directoryID)
         guard let found = firstBatch(in: bytes, from: 0, seed: seed, where: { _ in true }) else {
@@ -289,12 +293,13 @@ private struct Scan {
         throw .corrupt(
             file: SegmentName.file(number), offset: 0,
             reason: """
-                the header there doesn't match its checksum, yet batch \
+                the segment header does not match its checksum, but batch \
                 \(found.batch.batchNumber) was written after it was synced
                 """)
     }
 
-    /// Any valid frame here proves that what came before it was synced, and is damaged.
+    /// Throws if a valid batch in this region proves that the preceding invalid data had been
+    /// synced, and is therefore corrupt.
     mutating func expectNothing(
         in number: UInt64, bytes: [UInt8], from first: Int = 0
     ) throws(LogError) {
@@ -310,12 +315,12 @@ private struct Scan {
         throw .corrupt(
             file: SegmentName.file(place.segment), offset: place.offset,
             reason: """
-                the batch there doesn't match its checksum, yet batch \(found.batch.batchNumber) \
+                the batch does not match its checksum, but batch \(found.batch.batchNumber) \
                 in \(SegmentName.file(number)) was written after it was synced
                 """)
     }
 
-    /// Whether the frame was written when everything before the suspect place was synced.
+    /// Returns whether the batch's sync watermark is beyond the end of the last valid batch.
     private func claims(_ batch: BatchFrame.Parsed) -> Bool {
         (batch.syncedSegment, batch.syncedOffset) > (end.segment, UInt64(end.offset))
     }
@@ -328,7 +333,7 @@ private struct Scan {
             max(batch.batchNumber, batch.epoch) <= LogFormat.maxNumber,
             records.allSatisfy({ $0.largestNumber <= LogFormat.maxNumber })
         else {
-            throw .corrupt(file: file, offset: offset, reason: "a record in it makes no sense")
+            throw .corrupt(file: file, offset: offset, reason: "the batch has a malformed record")
         }
         var range: ClosedRange<UInt64>?
         var highestEntry: UInt64 = 0
@@ -350,7 +355,7 @@ private struct Scan {
                 range = range.flatMap { $0.lowerBound > index ? nil : $0.clamped(to: 0...index) }
             case .entry(let entry):
                 guard entry.index > 0 else {
-                    throw .corrupt(file: file, offset: offset, reason: "an entry has no index")
+                    throw .corrupt(file: file, offset: offset, reason: "an entry has index 0")
                 }
                 if let last = entries.last, entry.index != last.index + 1 {
                     throw .corrupt(
@@ -401,7 +406,7 @@ private struct Scan {
         if let first = entries.first, first.index != base.index + 1 {
             throw .corrupt(
                 file: SegmentName.file(end.segment), offset: 0,
-                reason: "the log begins at entry \(first.index), its base is \(base.index)")
+                reason: "the log begins at entry \(first.index), but its base is \(base.index)")
         }
         let tail = LogTail(
             segment: end.segment, offset: end.offset, nextBatchNumber: nextBatchNumber,

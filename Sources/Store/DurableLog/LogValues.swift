@@ -1,10 +1,10 @@
-/// A position in the log with the opaque configuration in force there.
+/// The position at which a log starts, with the opaque cluster configuration in effect there.
 public struct LogBase: Equatable, Sendable {
     /// Index of the last entry that the base replaces.
     public var index: UInt64
     /// Term of that entry.
     public var term: UInt64
-    /// Hash chain up to it.
+    /// The hash chain up to and including that entry.
     public var chain: UInt64
     /// The cluster's configuration at that point, encoded by the owner.
     public var configuration: [UInt8]
@@ -18,13 +18,13 @@ public struct LogBase: Equatable, Sendable {
     }
 }
 
-/// An entry on its way to or from the disk.
+/// A log entry as it is written to or read from the disk.
 public struct LogEntry: Equatable, Sendable {
-    /// Its position in the log.
+    /// The entry's position in the log.
     public var index: UInt64
-    /// Its term.
+    /// The term in which the entry was proposed.
     public var term: UInt64
-    /// Its content.
+    /// The entry's opaque payload.
     public var bytes: [UInt8]
 
     /// Creates an entry.
@@ -34,15 +34,15 @@ public struct LogEntry: Equatable, Sendable {
         self.bytes = bytes
     }
 
-    /// What an entry of so many bytes takes in the log.
+    /// Returns the size of the log record for an entry with a payload of `byteCount` bytes.
     public static func recordByteCount(_ byteCount: Int) -> Int { 21 + byteCount }
 }
 
-/// Term and vote as recorded.
+/// The term and vote that a member has recorded in its log.
 public struct RecordedVote: Equatable, Sendable {
     /// The latest term seen.
     public var term: UInt64
-    /// Whom the member voted for in it; zero for nobody.
+    /// The member that received the vote in this term, or 0 for none.
     public var vote: UInt64
 
     /// Creates a record.

@@ -15,53 +15,54 @@ public enum SnapshotName {
         return prefix + String(repeating: "0", count: 16 - digits.count) + digits
     }
 
-    /// The index in a name, or nil if it is no snapshot's.
+    /// Returns the index in a snapshot's file name, or nil for any other name.
     public static func index(_ file: String) -> UInt64? {
         guard file.hasPrefix(prefix), file.utf8.count == prefix.utf8.count + 16 else { return nil }
         return UInt64(file.dropFirst(prefix.count), radix: 16)
     }
 }
 
-/// The container of a snapshot: a header, LZ4 frames of about 1 MiB, an end. Each part carries a
-/// CRC-32C that continues the one before. Zeroes fill the file up to a multiple of 512 bytes: by
-/// that, etcd's tools tell the SHA-256 behind a downloaded snapshot from the snapshot itself.
+/// The snapshot container: a header, LZ4 frames of about 1 MiB, and a footer. Each part has a
+/// CRC-32C that continues from the previous part. The file is zero-padded to a multiple of 512
+/// bytes, which is how etcd's tools detect the SHA-256 that follows a downloaded snapshot.
 enum SnapshotFormat {
     static let version: UInt32 = 2
     static let magic: [UInt8] = Array("MARTSNP\n".utf8)
-    /// Upper bound on a frame's content, so that a damaged length can't ask for the moon.
+    /// The maximum content size of a frame, so that a damaged length cannot cause a huge
+    /// allocation.
     static let maxFrameContentBytes = 16 << 20
     static let frameHeaderByteCount = 12
     static let fixedHeaderByteCount = 48
     static let paddingUnit = 512
 }
 
-/// Why bytes are no snapshot.
+/// The reason that a file cannot be read as a snapshot.
 public enum SnapshotError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Written by another version.
+    /// The file has another format version.
     case unsupportedVersion(UInt32)
-    /// Of another cluster.
+    /// The snapshot belongs to another cluster.
     case foreign(clusterID: UInt64)
-    /// Damaged: the offset of the part that doesn't verify.
+    /// The part at this offset fails verification.
     case corrupt(offset: Int, reason: String)
-    /// The end is missing.
+    /// The file ends before its footer and padding are complete.
     case truncated(byteCount: Int)
 
-    /// What is wrong, to be put behind a file's name.
+    /// The error text, worded to follow the file name.
     public var description: String {
         switch self {
         case .unsupportedVersion(let found):
             """
-            has snapshot version \(found), this program reads \(SnapshotFormat.version); use the \
-            version that wrote it
+            has snapshot version \(found), but this release reads \(SnapshotFormat.version); use \
+            the release that wrote it
             """
         case .foreign(let clusterID): "belongs to cluster \(String(clusterID, radix: 16))"
         case .corrupt(let offset, let reason): "is damaged at byte \(offset): \(reason)"
-        case .truncated(let byteCount): "ends too early, after \(byteCount) bytes"
+        case .truncated(let byteCount): "is truncated after \(byteCount) bytes"
         }
     }
 }
 
-/// Turns a snapshot's content into the bytes of its file, piece by piece.
+/// Encodes a snapshot's content into the container format, piece by piece.
 public struct SnapshotFileWriter: Sendable {
     private var rollingChecksum: UInt32 = 0
     private var contentByteCount: UInt64 = 0
@@ -70,7 +71,7 @@ public struct SnapshotFileWriter: Sendable {
     /// Creates a writer.
     public init() {}
 
-    /// The first bytes of the file.
+    /// Returns the file's header.
     public mutating func header(base: LogBase, clusterID: UInt64) -> [UInt8] {
         var bytes = SnapshotFormat.magic
         bytes.append(littleEndian: SnapshotFormat.version)
@@ -83,7 +84,7 @@ public struct SnapshotFileWriter: Sendable {
         return closing(bytes)
     }
 
-    /// The bytes for some content: a frame, or several if one can't hold it.
+    /// Encodes content as one frame, or as several if it exceeds the maximum frame size.
     public mutating func frames(_ content: [UInt8]) -> [UInt8] {
         guard content.count > SnapshotFormat.maxFrameContentBytes else { return frame(content) }
         var bytes: [UInt8] = []
@@ -95,7 +96,7 @@ public struct SnapshotFileWriter: Sendable {
     }
 
     private mutating func frame(_ content: [UInt8]) -> [UInt8] {
-        precondition(!content.isEmpty, "an empty frame is the end")
+        precondition(!content.isEmpty, "a frame must not be empty, because that marks the footer")
         contentByteCount += UInt64(content.count)
         let compressed = LZ4.compress(content)
         var bytes: [UInt8] = []
@@ -106,7 +107,7 @@ public struct SnapshotFileWriter: Sendable {
         return closing(bytes)
     }
 
-    /// The last bytes of the file.
+    /// Returns the file's footer and padding.
     public mutating func end() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: UInt32(0))
@@ -119,7 +120,8 @@ public struct SnapshotFileWriter: Sendable {
         return end + [UInt8](repeating: 0, count: padding)
     }
 
-    /// Adds a checksum that continues the one before, so that parts can't be lost or swapped.
+    /// Appends a checksum that continues the previous one, which detects missing and reordered
+    /// parts.
     private mutating func closing(_ part: [UInt8]) -> [UInt8] {
         rollingChecksum = CRC32C.checksum(part, seed: rollingChecksum)
         var bytes = part
@@ -129,7 +131,7 @@ public struct SnapshotFileWriter: Sendable {
     }
 }
 
-/// Takes a snapshot file's bytes in pieces of any size and gives back its content.
+/// Decodes a snapshot file from pieces of any size.
 public struct SnapshotFileReader: Sendable {
     private enum Stage {
         case header
@@ -143,13 +145,13 @@ public struct SnapshotFileReader: Sendable {
     private var rollingChecksum: UInt32 = 0
     private var contentByteCount: UInt64 = 0
     private var paddingByteCount = 0
-    /// What the header says; nil until it has been read.
+    /// The log base in the header, or nil until the header has been read.
     public private(set) var base: LogBase?
 
-    /// A reader that accepts snapshots of one cluster only.
+    /// Creates a reader that accepts only snapshots of this cluster.
     public init(clusterID: UInt64) { self.clusterID = clusterID }
 
-    /// Takes more bytes; complete pieces of content go to `sink` in order.
+    /// Consumes more of the file, and passes the content of each complete frame to `sink` in order.
     public mutating func feed(
         _ bytes: [UInt8], sink: (inout [UInt8]) throws(SnapshotError) -> Void
     ) throws(SnapshotError) {
@@ -160,7 +162,7 @@ public struct SnapshotFileReader: Sendable {
         buffer.removeFirst(offset)
     }
 
-    /// To be called behind the last byte.
+    /// Checks that the file is complete. Call this after the last byte.
     public func finish() throws(SnapshotError) {
         guard stage == .ended, consumed % SnapshotFormat.paddingUnit == 0 else {
             throw .truncated(byteCount: consumed + buffer.count)
@@ -177,7 +179,8 @@ public struct SnapshotFileReader: Sendable {
             let rest = buffer[offset...]
             paddingByteCount += rest.count
             guard rest.allSatisfy({ $0 == 0 }), paddingByteCount < SnapshotFormat.paddingUnit else {
-                throw .corrupt(offset: consumed + offset, reason: "bytes follow the end")
+                throw .corrupt(
+                    offset: consumed + offset, reason: "unexpected data follows the footer")
             }
             return rest.isEmpty ? nil : buffer.count
         }
@@ -187,7 +190,8 @@ public struct SnapshotFileReader: Sendable {
         let fixed = SnapshotFormat.fixedHeaderByteCount
         guard buffer.count - offset >= fixed else { return nil }
         guard Array(buffer[offset..<offset + 8]) == SnapshotFormat.magic else {
-            throw .corrupt(offset: consumed + offset, reason: "it doesn't begin as a snapshot")
+            throw .corrupt(
+                offset: consumed + offset, reason: "it does not start with a snapshot header")
         }
         let length = Int(buffer.integer(UInt32.self, at: offset + 44))
         guard length <= SnapshotFormat.maxFrameContentBytes else {
@@ -196,7 +200,8 @@ public struct SnapshotFileReader: Sendable {
         let end = offset + fixed + length
         guard buffer.count >= end + 4 else { return nil }
         try verify(offset..<end)
-        // Only now: a damaged one would name a program that there never was.
+        // Check the version after the checksum, so that damage is not reported as an unknown
+        // version.
         let version = buffer.integer(UInt32.self, at: offset + 8)
         guard version == SnapshotFormat.version else { throw .unsupportedVersion(version) }
         let cluster = buffer.integer(UInt64.self, at: offset + 12)
@@ -226,7 +231,7 @@ public struct SnapshotFileReader: Sendable {
         guard buffer.count >= end + 4 else { return nil }
         try verify(offset..<end)
         guard var bytes = LZ4.decompress(buffer[offset + 8..<end], byteCount: content) else {
-            throw .corrupt(offset: consumed + offset, reason: "a frame doesn't decompress")
+            throw .corrupt(offset: consumed + offset, reason: "a frame cannot be decompressed")
         }
         contentByteCount += UInt64(content)
         try sink(&bytes)
@@ -248,7 +253,7 @@ public struct SnapshotFileReader: Sendable {
         rollingChecksum = CRC32C.checksum(buffer[part], seed: rollingChecksum)
         guard buffer.integer(UInt32.self, at: part.upperBound) == rollingChecksum else {
             throw .corrupt(
-                offset: consumed + part.lowerBound, reason: "a checksum doesn't match")
+                offset: consumed + part.lowerBound, reason: "a checksum does not match")
         }
     }
 }
@@ -262,20 +267,22 @@ enum LZ4 {
             content.withUnsafeBytes { source in
                 let written = LZ4F_compressFrame(
                     target.baseAddress, bound, source.baseAddress, source.count, nil)
-                precondition(LZ4F_isError(written) == 0, "the bound holds for every input")
+                precondition(
+                    LZ4F_isError(written) == 0,
+                    "LZ4 compression failed although the buffer has the size of its bound")
                 count = written
             }
         }
     }
 
-    /// Exactly `byteCount` bytes, or nil.
+    /// Decompresses a frame, or returns nil unless it yields exactly `byteCount` bytes.
     static func decompress(_ compressed: ArraySlice<UInt8>, byteCount: Int) -> [UInt8]? {
         var context: OpaquePointer?
         guard LZ4F_isError(LZ4F_createDecompressionContext(&context, UInt32(LZ4F_VERSION))) == 0
         else { return nil }
         defer { LZ4F_freeDecompressionContext(context) }
         var isComplete = false
-        // The library is told both sizes and never passes them; what it wrote is counted.
+        // liblz4 stays within both sizes, and `count` tracks the bytes that it has initialized.
         let content = [UInt8](unsafeUninitializedCapacity: byteCount) { target, count in
             compressed.withUnsafeBytes { source in
                 var read = 0

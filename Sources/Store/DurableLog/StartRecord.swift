@@ -1,25 +1,27 @@
 import ByteCoding
 
-/// The starts of a member on this directory, newest last: the file `starts`.
+/// The file `starts`: one random ID for each process start on this directory, newest last.
 ///
-/// Each process adds a random number before it speaks to others, who remember the newest. A directory
-/// that lacks it is an older copy: what it has acknowledged since is gone.
+/// Each process adds its ID before it contacts its peers, which record the newest one. A directory
+/// without that ID is a stale copy that has lost later acknowledgements.
 ///
-/// Layout, little-endian: magic (8 bytes), count u32, numbers × u64, CRC-32C u32 over all before.
+/// Layout, little-endian: magic (8 bytes), count u32, IDs × u64, CRC-32C u32 of the preceding
+/// bytes.
 public struct StartRecord: Equatable, Sendable {
-    /// So many are kept; a copy that is older than all of them is known by its log.
+    /// The number of IDs retained. A copy that is older than all of them is detected by its log.
     public static let maxCount = 1_000
 
     static let file = "starts"
     private static let magic: [UInt8] = Array("MARTRUN\n".utf8)
 
-    /// The numbers.
+    /// The start IDs, newest last.
     public private(set) var numbers: [UInt64]
 
-    /// A record of these starts.
+    /// Creates a record with these start IDs.
     public init(_ numbers: [UInt64] = []) { self.numbers = numbers }
 
-    /// Reads the record of a directory; one of the first release has none.
+    /// Reads the record of a directory. It is empty for a directory of the first release, which has
+    /// no such file.
     public static func load(from disk: inout some Disk) throws(LogError) -> StartRecord {
         guard let bytes = try disk.contents(of: file) else { return StartRecord() }
         guard bytes.count >= 16, Array(bytes.prefix(8)) == magic,
@@ -31,11 +33,11 @@ public struct StartRecord: Equatable, Sendable {
                     try reader.integer(UInt64.self)
                 }
             })
-        else { throw .corrupt(file: file, offset: 0, reason: "its checksum doesn't match") }
+        else { throw .corrupt(file: file, offset: 0, reason: "its checksum does not match") }
         return StartRecord(numbers)
     }
 
-    /// Notes that a process starts, for good.
+    /// Durably records the ID of a process start.
     public mutating func add(_ number: UInt64, to disk: inout some Disk) throws(LogError) {
         numbers = numbers.suffix(Self.maxCount - 1) + [number]
         var bytes = Self.magic

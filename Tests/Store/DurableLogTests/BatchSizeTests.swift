@@ -5,7 +5,7 @@ import Testing
 struct BatchSizeTests {
     /// The usual limit is 2 KiB here, and a quarter of a segment is 4 KiB.
     @Test(
-        "large entries share a sync, up to eight of them or a larger limit",
+        "large entries share a sync, up to eight entries or the oversized batch limit",
         arguments: [(size: 100, batches: 2), (size: 300, batches: 3), (size: 1_600, batches: 8)])
     func batches(size: Int, batches: Int) throws {
         var disk = try freshDisk()

@@ -3,15 +3,15 @@ import Testing
 
 @testable import DurableLog
 
-/// The checksum, by the processor's instruction and by tables.
+/// Tests CRC-32C, both with the CPU instruction and with lookup tables.
 struct CRC32CTests {
-    @Test("the published check value")
+    @Test("the checksum matches the published check value")
     func checkValue() {
         #expect(CRC32C.checksum("123456789".utf8) == 0xE306_9283)
         #expect(CRC32C.checksum([]) == 0)
     }
 
-    @Test("the instruction and the tables agree, at any length, alignment and seed")
+    @Test("the CPU instruction and the tables agree at any length, alignment and seed")
     func bothWays() {
         var random = Seeded(seed: 7)
         let bytes = (0..<300).map { _ in UInt8.random(in: 0...255, using: &random) }
@@ -28,7 +28,7 @@ struct CRC32CTests {
         }
     }
 
-    @Test("they agree on inputs so long that the instruction works on several rows at once")
+    @Test("the CPU instruction and the tables agree on inputs long enough for parallel lanes")
     func longInputs() {
         var random = Seeded(seed: 8)
         let bytes = random.bytes(10_000)
@@ -46,7 +46,7 @@ struct CRC32CTests {
         }
     }
 
-    @Test("a sum over parts is the sum over the whole")
+    @Test("extending a checksum part by part equals the checksum of the whole")
     func parts() {
         let bytes = [UInt8](0..<200)
         let head = CRC32C.checksum(bytes[..<77])

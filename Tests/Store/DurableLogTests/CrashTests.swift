@@ -2,9 +2,9 @@ import DurableLog
 import TestSupport
 import Testing
 
-@Suite("A crash at any disk call")
+@Suite("Crashes at any disk call")
 struct CrashTests {
-    /// What the log was told, so that a recovered one can be compared with it.
+    /// A model of everything appended to the log, for comparison with the recovered log.
     struct Model {
         struct State: Equatable {
             var vote = RecordedVote(term: 0, vote: 0)
@@ -12,8 +12,8 @@ struct CrashTests {
             var entries: [LogEntry] = []
             var lastIndex: UInt64 { entries.last?.index ?? base.index }
         }
-        /// Every state the log went through with the last token complete by then. A long append
-        /// spans batches, so a crash may leave a part of it.
+        /// Every state that the log passed through, with the last token completed by then. A long
+        /// append spans batches, so a crash may preserve only a part of it.
         var states: [(token: UInt64, state: State)] = [(0, State())]
         var current: State { states.last!.state }
 
@@ -84,14 +84,15 @@ struct CrashTests {
     }
 
     @Test(
-        "keeps everything acknowledged and nothing else than what was decided", arguments: 0..<150)
+        "recovery yields a prefix of the appends that includes all acknowledged ones",
+        arguments: 0..<150)
     func crash(seed: Int) throws {
         var random = Seeded(seed: UInt64(seed))
         var disk = try freshDisk()
         var model = Model()
         for _ in 0..<4 {
             let recovered = try LogRecovery.open(&disk, identity: testIdentity)
-            // What survived is the truth from now on.
+            // The recovered state is the baseline for the next round.
             model = Model()
             model.states[0].state = Model.State(
                 vote: recovered.vote, base: recovered.base, entries: recovered.entries)
@@ -131,7 +132,7 @@ struct CrashTests {
 
 @Suite("Commit index")
 struct CommitIndexTests {
-    @Test("an older batch never carries a commit that speaks of its replacement")
+    @Test("a batch's commit index never covers entries that a later batch replaces")
     func olderBatch() throws {
         var disk = try freshDisk()
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
@@ -161,7 +162,7 @@ struct CommitIndexTests {
     }
 }
 
-@Suite("Damage")
+@Suite("Damaged logs")
 struct DamageTests {
     /// A log of ten synced batches in one segment; each batch is one sector.
     func tenBatches(marker: Bool) throws -> MemoryDisk {
@@ -183,7 +184,7 @@ struct DamageTests {
 
     let segment = "log-0000000000000001"
 
-    @Test("an undamaged log comes back with its commit index")
+    @Test("an undamaged log is recovered with its commit index")
     func intact() throws {
         var disk = try tenBatches(marker: true)
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
@@ -192,7 +193,7 @@ struct DamageTests {
         #expect(recovered.tornTail == nil)
     }
 
-    @Test("a flipped bit in any synced batch is corruption, never a tear", arguments: 1...12)
+    @Test("a flipped bit in any synced batch is corruption, not a torn write", arguments: 1...12)
     func rot(sector: Int) throws {
         // Sector 0 is the header; batch 1 initialised the log, batch 2 reopened it.
         var disk = try tenBatches(marker: true)
@@ -202,7 +203,7 @@ struct DamageTests {
         }
     }
 
-    @Test("a flipped bit in the header is corruption")
+    @Test("a flipped bit in a segment header is corruption")
     func rottenHeader() throws {
         var disk = try tenBatches(marker: true)
         disk.flipBit(in: segment, at: 20)
@@ -211,7 +212,9 @@ struct DamageTests {
         }
     }
 
-    @Test("so it is when only the last batch stands behind the header", arguments: [false, true])
+    @Test(
+        "a damaged segment header is corruption even if only the last batch follows it",
+        arguments: [false, true])
     func rottenHeaderOfLastSegment(isZeroed: Bool) throws {
         var disk = try freshDisk()
         let file = "log-0000000000000002"
@@ -229,9 +232,11 @@ struct DamageTests {
         }
     }
 
-    @Test("a log of another format version is refused by name", arguments: [1, 3] as [UInt32])
+    @Test(
+        "a log of another format version is rejected with that version",
+        arguments: [1, 3] as [UInt32])
     func otherVersion(version: UInt32) throws {
-        // Magic, version, seven numbers, then the checksum of all that.
+        // The header is the magic, the version, seven integers and their checksum.
         var disk = try tenBatches(marker: true)
         var header = try disk.read(segment, offset: 0, byteCount: 68)
         header[8] = UInt8(version)
@@ -245,7 +250,7 @@ struct DamageTests {
         }
     }
 
-    @Test("damage in a last batch that nothing claims as synced is a tear")
+    @Test("damage in a last batch that no sync watermark covers is a torn write")
     func tear() throws {
         var disk = try tenBatches(marker: false)
         disk.flipBit(in: segment, at: 12 * 512 + 33)
@@ -254,7 +259,7 @@ struct DamageTests {
         #expect(recovered.tornTail == "\(segment) at byte \(12 * 512)")
     }
 
-    @Test("a segment that was cut short is corruption, wherever the cut is", arguments: [1, 5, 12])
+    @Test("a truncated segment is corruption, wherever it ends", arguments: [1, 5, 12])
     func shortSegment(sectors: Int) throws {
         var disk = try tenBatches(marker: true)
         disk.cut(segment, to: sectors * 512)
@@ -263,7 +268,7 @@ struct DamageTests {
         }
     }
 
-    @Test("a missing segment is named")
+    @Test("a missing segment fails recovery")
     func missingSegment() throws {
         var disk = try tenBatches(marker: true)
         disk.drop(segment)
@@ -272,7 +277,7 @@ struct DamageTests {
         }
     }
 
-    @Test("another member's segment is refused")
+    @Test("another member's segment is rejected")
     func foreign() throws {
         var disk = try tenBatches(marker: true)
         let other = DirectoryIdentity(
@@ -285,7 +290,7 @@ struct DamageTests {
         }
     }
 
-    @Test("after a failed sync nothing completes any more")
+    @Test("no append completes after a failed sync")
     func failStop() throws {
         var disk = try freshDisk()
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
@@ -302,9 +307,9 @@ struct DamageTests {
     }
 }
 
-@Suite("Reading back")
+@Suite("Reading entries back")
 struct ReadBackTests {
-    @Test("entries come back across batches, segments and truncations")
+    @Test("entries are read back across batches, segments and truncations")
     func read() throws {
         var disk = try freshDisk()
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
@@ -327,7 +332,7 @@ struct ReadBackTests {
         #expect(driver.read[2] == [])
     }
 
-    @Test("compaction removes whole segments and keeps what is behind the base")
+    @Test("compaction removes whole segments and keeps the entries after the base")
     func compaction() throws {
         var disk = try freshDisk()
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
@@ -342,7 +347,7 @@ struct ReadBackTests {
         driver.settle()
         let kept = try driver.disk.list()
         #expect(kept.filter(before.contains).count < before.count)
-        // Some of what isn't needed any more is used again, under a later name.
+        // Some obsolete segments are recycled under later names.
         #expect(kept.count <= 2 + smallSettings.maxReadySegments)
         var after = driver.disk
         let reopened = try LogRecovery.open(&after, identity: testIdentity)
@@ -351,7 +356,7 @@ struct ReadBackTests {
     }
 
     @Test(
-        "what a queued reset or truncation makes void stays until that is on disk",
+        "segments that a queued reset or truncation makes obsolete stay until it is durable",
         arguments: [
             DurableLog.Append(
                 reset: LogBase(index: 90, term: 2, chain: 8, configuration: [9])),
@@ -369,7 +374,7 @@ struct ReadBackTests {
         driver.log.compact(to: LogBase(index: 17, term: 1, chain: 3, configuration: [4]))
         driver.collect()
         driver.log.append(append, token: 46, commitIndex: 0)
-        // The compaction is on disk; the batch behind it isn't when the power fails.
+        // The power fails when the compaction is durable but the following batch is not.
         let isCompacted = driver.performOne()
         #expect(isCompacted)
         var after = driver.disk
@@ -378,7 +383,7 @@ struct ReadBackTests {
         }
         let reopened = try LogRecovery.open(&after, identity: testIdentity)
         #expect(reopened.entries == (18...45).map { entry($0, size: 900) })
-        // Once it is, the segments go.
+        // Once that batch is durable, the segments are released.
         let before = try driver.disk.list()
         driver.settle()
         driver.log.compact(to: LogBase(index: 95, term: 2, chain: 9, configuration: [4]))
@@ -386,7 +391,7 @@ struct ReadBackTests {
         #expect(try driver.disk.list().filter(before.contains).count < before.count)
     }
 
-    @Test("the last batch may vanish after a restart: the next one says it again")
+    @Test("a last batch that is lost after a restart is recovered from its repetition")
     func unsyncedBatchShownFromMemory() throws {
         var disk = try freshDisk()
         var driver = LogDriver(
@@ -395,14 +400,15 @@ struct ReadBackTests {
         driver.settle()
         driver.log.append(.init(entries: [entry(2), entry(3)]), token: 2, commitIndex: 0)
         driver.settle()
-        // The sync of that batch failed, the process was started again, and the system showed it.
+        // Assume that the batch's sync failed, and the restarted process read it from the page
+        // cache.
         disk = driver.disk
         let shown = try LogRecovery.open(&disk, identity: testIdentity)
         #expect(shown.provenIndex == 1 && shown.lastIndex == 3)
         var restarted = LogDriver(opening: disk, recovered: shown)
         restarted.log.append(.init(entries: [entry(4)]), token: 1, commitIndex: 0)
         restarted.settle()
-        // The power fails: what never reached the platters is garbage now.
+        // The power fails, and the batch that never reached the disk becomes garbage.
         disk = restarted.disk
         let file = "log-0000000000000001"
         let place = try batchOffset(holding: entry(2), in: &disk, file)
@@ -411,15 +417,15 @@ struct ReadBackTests {
         #expect(after.entries == (1...4).map { entry($0) })
     }
 
-    @Test("also when it began a segment, and those before it are gone")
+    @Test("a lost batch is recovered even if it began a segment and earlier segments are gone")
     func unsyncedBatchThatBeganASegment() throws {
         var disk = try freshDisk()
         let file = "log-0000000000000002"
         var driver = LogDriver(
             opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
         let last = try driver.fill(untilBatchIn: file)
-        // The sync of the batch that began the second segment failed. After a restart it is said
-        // again; then a snapshot makes the first segment unnecessary.
+        // Assume that the sync of the second segment's first batch failed. A restart repeats that
+        // batch, and then a snapshot makes the first segment obsolete.
         disk = driver.disk
         let shown = try LogRecovery.open(&disk, identity: testIdentity)
         #expect(shown.lastIndex == last)
@@ -431,14 +437,14 @@ struct ReadBackTests {
         restarted.settle()
         disk = restarted.disk
         #expect(try !disk.list().contains("log-0000000000000001"))
-        // The power fails: what never reached the platters is garbage now.
+        // The power fails, and the batch that never reached the disk becomes garbage.
         disk.flipBit(in: file, at: 512 + 30)
         let after = try LogRecovery.open(&disk, identity: testIdentity)
         #expect(after.base == base)
         #expect(after.entries == [entry(last + 1)])
     }
 
-    @Test("a segment whose only batch never reached the platters goes with its neighbours")
+    @Test("a segment whose only batch was lost is released with its neighbours")
     func segmentWithoutABatch() throws {
         var disk = try freshDisk()
         let (second, third) = ("log-0000000000000002", "log-0000000000000003")
@@ -451,15 +457,15 @@ struct ReadBackTests {
         }
         driver.log.append(.init(entries: [entry(9, size: 9_000)]), token: 9, commitIndex: 0)
         driver.settle()
-        // The sync of that batch, which began a segment, failed. It is said again after a restart, and
-        // there is no room for that behind it.
+        // Assume that the sync of that batch, the first in its segment, failed. A restart repeats
+        // it, and the repetition does not fit into the same segment.
         disk = driver.disk
         var restarted = LogDriver(
             opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
         restarted.settle()
         disk = restarted.disk
         #expect(try !disk.read(third, offset: 512, byteCount: 8).allSatisfy { $0 == 0 })
-        // The power fails: what never reached the platters is garbage now.
+        // The power fails, and the batch that never reached the disk becomes garbage.
         disk.flipBit(in: second, at: 512 + 30)
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
         #expect(recovered.lastIndex == 9)

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("A log on a full disk")
 struct FullDiskTests {
-    /// A log whose next segment finds no room.
+    /// Returns a log on a disk with no space for its next segment.
     private func shortLog() throws -> LogDriver {
         var disk = try freshDisk()
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
@@ -14,7 +14,7 @@ struct FullDiskTests {
         return driver
     }
 
-    @Test("says so once, goes on in the present segment, and then waits for room")
+    @Test("the log reports a full disk once, fills the active segment, and then waits for space")
     func goesOn() throws {
         var driver = try shortLog()
         #expect(driver.shortages == [true])
@@ -26,7 +26,7 @@ struct FullDiskTests {
             driver.log.append(.init(entries: [entry(last, size: 900)]), token: last, commitIndex: 0)
             driver.settle()
         } while driver.durable.contains(last)
-        // Most of 16 KiB.
+        // The entries fill most of the 16 KiB segment.
         #expect(last > 8)
         driver.log.lookForRoom()
         driver.settle()
@@ -35,7 +35,7 @@ struct FullDiskTests {
 
         driver.disk.capacity = .max
         driver.settle()
-        #expect(!driver.durable.contains(last), "nobody told it to look")
+        #expect(!driver.durable.contains(last), "allocation is retried only on request")
         driver.log.lookForRoom()
         driver.settle()
         #expect(driver.shortages == [true, false])
@@ -44,7 +44,9 @@ struct FullDiskTests {
         #expect(recovered.entries == (1...last).map { entry($0, size: 900) })
     }
 
-    @Test("tells beforehand what finds room", arguments: [1, 60, 700, 3_000], [false, true])
+    @Test(
+        "entries within the reported remaining space become durable",
+        arguments: [1, 60, 700, 3_000], [false, true])
     func remaining(size: Int, withReserve: Bool) throws {
         var driver = try shortLog()
         var index: UInt64 = 0
@@ -54,13 +56,13 @@ struct FullDiskTests {
             index += 1
             driver.log.append(
                 .init(entries: [entry(index, size: size)]), token: index, commitIndex: 0)
-            // Also while others are queued.
+            // The estimate must also hold while other entries are queued.
             if index % 3 == 0 { driver.settle() }
         }
         driver.settle()
         #expect(index > 0)
         #expect(driver.durable.max() == index)
-        // The reserve takes many votes yet.
+        // The reserve still has space for votes.
         guard !withReserve else { return }
         driver.log.append(
             .init(vote: RecordedVote(term: 2, vote: 1)), token: index + 1, commitIndex: 0)
@@ -68,7 +70,7 @@ struct FullDiskTests {
         #expect(driver.durable.max() == index + 1)
     }
 
-    @Test("uses a segment again that a snapshot set free, though there is no room for a new one")
+    @Test("a segment that a snapshot released is recycled although the disk is full")
     func spare() throws {
         var disk = try freshDisk()
         var driver = LogDriver(
@@ -91,7 +93,7 @@ struct FullDiskTests {
         #expect(driver.failure == nil)
     }
 
-    @Test("still ends with a batch that finds no room: some of it may be there")
+    @Test("a batch write that fails for lack of space stops the log, because it may be partial")
     func batch() throws {
         var driver = try shortLog()
         driver.log.append(.init(entries: [entry(1)]), token: 1, commitIndex: 0)

@@ -19,7 +19,7 @@ struct LogDriver: ~Copyable {
     var durable: [UInt64] = []
     var read: [UInt64: [LogEntry]] = [:]
     var failure: LogError?
-    /// What the log said of its room, in order: whether it was short of it.
+    /// Whether the disk was full, at each change that the log reported.
     var shortages: [Bool] = []
 
     init(opening disk: MemoryDisk, recovered: RecoveredLog) {
@@ -43,7 +43,7 @@ struct LogDriver: ~Copyable {
         }
     }
 
-    /// Carries out one queued operation. False when there is none.
+    /// Executes one queued operation. Returns false if there is none.
     mutating func performOne() -> Bool {
         collect()
         guard !pending.isEmpty else { return false }

@@ -2,10 +2,9 @@ import DurableLog
 import TestSupport
 import Testing
 
-@Suite("Segments used again")
+@Suite("Recycled segments")
 struct SegmentReuseTests {
-    /// A log that has grown over all its segments more than once; the index of its last entry and
-    /// of the one before the first.
+    /// Returns a log that has recycled all its segments, with its base and its last index.
     private func worn() throws -> (disk: MemoryDisk, base: LogBase, last: UInt64) {
         var disk = try freshDisk()
         var driver = LogDriver(
@@ -26,19 +25,19 @@ struct SegmentReuseTests {
         return (driver.disk, base, last)
     }
 
-    /// The segment with the last batch, and where that ends.
+    /// Returns the segment and the end offset of the last batch.
     private func end(of disk: inout MemoryDisk) throws -> (file: String, offset: Int) {
         let tail = try LogRecovery.open(&disk, identity: testIdentity).tail
         return (SegmentName.file(tail.segment), tail.offset)
     }
 
-    @Test("say nothing of their earlier life")
+    @Test("recovery ignores the stale batches of a recycled segment")
     func earlierLife() throws {
         var (disk, base, last) = try worn()
         let files = try disk.list().filter { $0.hasPrefix("log-") }
         #expect(!files.contains("log-0000000000000001"))
         #expect(files.count <= 3 + smallSettings.maxReadySegments)
-        // The test is about something: there are old batches behind the last one.
+        // Make sure that stale batches do follow the last one.
         let (file, offset) = try end(of: &disk)
         let behind = try disk.read(file, offset: offset, byteCount: 512)
         #expect(behind.contains { $0 != 0 })
@@ -48,7 +47,7 @@ struct SegmentReuseTests {
         #expect(recovered.tornTail == nil)
     }
 
-    @Test("a torn batch in front of old ones is cut off, and named")
+    @Test("a torn batch before stale ones is discarded and reported")
     func tornBatch() throws {
         var (disk, base, last) = try worn()
         var driver = LogDriver(
@@ -64,7 +63,7 @@ struct SegmentReuseTests {
         #expect(recovered.entries == (base.index + 1...last).map { entry($0, size: 900) })
     }
 
-    @Test("rot in a synced batch is corruption there as well")
+    @Test("damage in a synced batch of a recycled segment is corruption")
     func rot() throws {
         var (disk, _, _) = try worn()
         let (file, _) = try end(of: &disk)
@@ -74,7 +73,7 @@ struct SegmentReuseTests {
         }
     }
 
-    @Test("the header of an earlier life is corruption where a batch stands behind it")
+    @Test("a stale segment header is corruption if a current batch follows it")
     func oldHeader() throws {
         var (disk, _, _) = try worn()
         let (file, _) = try end(of: &disk)
@@ -86,7 +85,7 @@ struct SegmentReuseTests {
         }
     }
 
-    @Test("one that was given its new name and no header yet is a fresh one")
+    @Test("a renamed segment that still has its old header is treated as unused")
     func renamedOnly() throws {
         var (disk, base, last) = try worn()
         let files = try disk.list().filter { $0.hasPrefix("log-") }
@@ -94,7 +93,7 @@ struct SegmentReuseTests {
         let ready = try #require(files.first { $0 > file })
         let content = try disk.read(ready, offset: 512, byteCount: 512)
         #expect(content.contains { $0 != 0 })
-        // The power fails between its new name and its header; behind that stands its earlier life.
+        // The power fails between the rename and the header write, leaving the stale content.
         try disk.write(ready, offset: 0, bytes: disk.read(files[0], offset: 0, byteCount: 512))
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
         #expect(recovered.lastIndex == last && recovered.base == base)

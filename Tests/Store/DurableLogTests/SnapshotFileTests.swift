@@ -28,14 +28,16 @@ struct SnapshotFileTests {
         return (reader.base, found)
     }
 
-    @Test("come back the same, in pieces of any size", arguments: [1, 7, 500, Int.max])
+    @Test(
+        "a snapshot file round-trips when read in pieces of any size",
+        arguments: [1, 7, 500, Int.max])
     func roundTrip(pieces: Int) throws {
         let (readBase, found) = try read(file(), pieces: pieces)
         #expect(readBase == base)
         #expect(found == content)
     }
 
-    @Test("content that no frame can hold comes in several") func largeContent() throws {
+    @Test("content larger than a frame is split across several frames") func largeContent() throws {
         var writer = SnapshotFileWriter()
         let large = (0..<(33 << 20)).map { UInt8(truncatingIfNeeded: $0 >> 10) }
         let bytes = writer.header(base: base, clusterID: 5) + writer.frames(large) + writer.end()
@@ -44,12 +46,14 @@ struct SnapshotFileTests {
         #expect(Array(found.joined()) == large)
     }
 
-    @Test("one of another format version is refused by name", arguments: [1, 3] as [UInt8])
+    @Test(
+        "a snapshot of another format version is rejected with that version",
+        arguments: [1, 3] as [UInt8])
     func otherVersion(version: UInt8) {
         var bytes = file()
         bytes[8] = version
-        // Unless its checksum says so, too, the number is damage.
-        #expect(throws: SnapshotError.corrupt(offset: 0, reason: "a checksum doesn't match")) {
+        // Without a matching checksum, the changed version is reported as damage.
+        #expect(throws: SnapshotError.corrupt(offset: 0, reason: "a checksum does not match")) {
             try read(bytes)
         }
         let end = 48 + base.configuration.count
@@ -59,7 +63,7 @@ struct SnapshotFileTests {
         #expect(throws: SnapshotError.unsupportedVersion(UInt32(version))) { try read(bytes) }
     }
 
-    @Test("every flipped bit is noticed")
+    @Test("a flipped bit at any offset is detected")
     func flips() {
         let bytes = file()
         for offset in bytes.indices {
@@ -69,7 +73,7 @@ struct SnapshotFileTests {
         }
     }
 
-    @Test("every missing end is noticed")
+    @Test("truncation at any offset is detected")
     func truncations() {
         let bytes = file()
         for count in 1..<bytes.count {
@@ -77,7 +81,7 @@ struct SnapshotFileTests {
         }
     }
 
-    @Test("another cluster's is refused")
+    @Test("another cluster's snapshot is rejected")
     func foreign() {
         var reader = SnapshotFileReader(clusterID: 6)
         #expect(throws: SnapshotError.foreign(clusterID: 5)) {

@@ -3,9 +3,9 @@ import Testing
 
 @testable import DurableLog
 
-@Suite("The starts of a directory")
+@Suite("The start record of a data directory")
 struct StartRecordTests {
-    @Test("the newest thousand are kept, and read back")
+    @Test("the newest 1,000 start IDs are stored and read back")
     func starts() throws {
         var disk = MemoryDisk()
         var record = try StartRecord.load(from: &disk)
@@ -14,7 +14,7 @@ struct StartRecordTests {
         #expect(try StartRecord.load(from: &disk).numbers == (4...1_003).map { UInt64($0) })
     }
 
-    @Test("a damaged record is named")
+    @Test("a damaged start record is an error")
     func damage() throws {
         var disk = MemoryDisk()
         var record = StartRecord()
