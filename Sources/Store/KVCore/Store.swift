@@ -1,19 +1,19 @@
 import Bounds
 import EtcdWire
 
-/// The replicated map of one member: what all committed entries, applied in order, amount to.
+/// One member's replicated map: the result of applying all committed entries in order.
 ///
-/// Owned by one thread, hence not copyable; readers on other threads take a ``StoreView``.
+/// One thread owns it, so it is not copyable; readers on other threads take a ``StoreView``.
 ///
-/// `@unchecked Sendable`: the store has one owner at a time. What it can change (nodes of its own
-/// epoch, the history, chains below every view's floor) is reachable through it only, and what it
-/// shares with views is never changed, so it may move to another thread.
+/// It is `@unchecked Sendable` because it has one owner at a time. Its mutable parts (nodes of its
+/// own epoch, the history, chains below every view's floor) are reachable only through it, and the
+/// parts shared with views never change, so it may move to another thread.
 public struct Store: ~Copyable, @unchecked Sendable {
-    /// What bounds the store.
+    /// The store's configured limits.
     public let limits: StoreLimits
     /// The revision of the newest change; 1 in a fresh store.
     public internal(set) var revision: Int64
-    /// The revision of the last compaction, −1 before the first: reads below it are refused.
+    /// The revision of the last compaction, or −1 before the first. Reads below it are rejected.
     public internal(set) var compactedRevision: Int64
     /// The log index of the newest entry applied.
     public internal(set) var appliedIndex: UInt64
@@ -21,10 +21,10 @@ public struct Store: ~Copyable, @unchecked Sendable {
     public internal(set) var appliedTerm: UInt64
     /// The time of the newest entry applied that has one, in milliseconds since 1970.
     public internal(set) var appliedTime: UInt64
-    /// What all members go by.
+    /// The replicated cluster version and quota.
     public internal(set) var rules: ClusterRules
 
-    /// One reference, which is all that a store without users carries along.
+    /// The users and roles, boxed so that a store without users carries only one reference.
     var authBox: Boxed<AuthState>
     /// Counts the keys that applied entries have visited through ranges and leases. It measures
     /// work, and is not replicated.
@@ -37,20 +37,21 @@ public struct Store: ~Copyable, @unchecked Sendable {
     var history: History
     var membership: MemberTable
     var hasher: RollingHash
-    /// What all versions that no compaction covers count towards the quota.
+    /// The quota used by all versions that have not been compacted.
     var versionBytes: UInt64
-    /// What compactions have taken off `versionBytes` so far, as the history counts.
+    /// The total that compactions have subtracted from `versionBytes`, on the history's cumulative
+    /// scale.
     var reclaimedBytes: UInt64
-    /// Alarms that somebody raised.
+    /// The alarms raised by clients or state checks, without the automatic NOSPACE alarm.
     var raisedAlarms: [Alarm]
-    /// What was needed by the last write that found no space; 0 if none did.
+    /// The size of the last write that the quota rejected, or 0 if there was none.
     var refusedBytes: UInt64
-    /// Changes of the revision being made.
+    /// The number of changes in the open revision.
     var pendingChanges: UInt32 = 0
-    /// Views that may still follow chains, see `compactStep`.
+    /// The views that may still follow version chains; see `compactStep`.
     var viewFloors: [ViewFloor] = []
 
-    /// An empty store.
+    /// Creates an empty store.
     public init(limits: StoreLimits = StoreLimits()) {
         self.limits = limits
         rules = ClusterRules(version: ClusterRules.firstVersion, quotaBytes: limits.quotaBytes)
@@ -76,12 +77,12 @@ public struct Store: ~Copyable, @unchecked Sendable {
         refusedBytes = other.refusedBytes
     }
 
-    /// A store in the same state, to which another thread can apply an entry. It shares all nodes and
-    /// versions. Until it is adopted or dropped, this store can be read and can give views, but
-    /// must neither apply nor trim.
+    /// Returns a store in the same state, to which another thread can apply an entry. It shares all
+    /// nodes and versions. Until the fork is adopted or dropped, this store may serve reads and
+    /// views, but must neither apply nor trim.
     public mutating func fork() -> Store { Store(forking: &self) }
 
-    /// Takes on the state of a fork, and leaves the previous state in its place.
+    /// Swaps states with a fork, which is left holding the previous state.
     public mutating func adopt(_ fork: inout Store) {
         fork.viewFloors = viewFloors
         swap(&self, &fork)
@@ -91,20 +92,21 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// applied the same entries.
     public var stateHash: UInt64 { hasher.value }
 
-    /// What the store counts towards the quota: a function of the applied entries alone.
+    /// The quota in use. It depends only on the applied entries.
     public var logicalBytes: UInt64 {
         versionBytes + leaseBytes
     }
 
-    /// What of that leases take, with their last wills.
+    /// The part of `logicalBytes` used by leases and their last wills.
     public var leaseBytes: UInt64 {
         UInt64(leases.count) * StoreLimits.leaseBytes + memory.willBytes
     }
 
-    /// What of that is history: a compaction to the present revision gives it back.
+    /// The part of `logicalBytes` used by past revisions. A compaction to the current revision
+    /// frees it.
     public var historyBytes: UInt64 { history.reclaimedInAll - reclaimedBytes }
 
-    /// The first revision that gives back so many logical bytes when the store is compacted to it.
+    /// Returns the first revision to which a compaction would free at least `bytes` logical bytes.
     public func revision(givingBack bytes: UInt64) -> Int64 {
         history.revision(reclaiming: reclaimedBytes + bytes) ?? revision
     }
@@ -112,13 +114,15 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// Users and roles.
     public var auth: AuthState { authBox.value }
 
-    /// Whether calls need a user.
+    /// Whether authentication is enabled.
     public var isAuthEnabled: Bool { authBox.value.isEnabled }
 
-    /// The change that was made when `changeCount` was `number`. It may not be trimmed yet.
+    /// Returns the change that was made when `changeCount` was `number`. It must not have been
+    /// trimmed.
     package func change(_ number: Int) -> KeyVersion { KeyVersion(history[number].version) }
 
-    /// The first changes, up to `limit`, since `changeCount` was `number`. None may be trimmed yet.
+    /// Returns up to `limit` changes made since `changeCount` was `number`. None may have been
+    /// trimmed.
     package func changes(from number: Int, limit: Int) -> [KeyVersion] {
         var versions: [KeyVersion] = []
         versions.reserveCapacity(min(history.end - number, limit))
@@ -131,7 +135,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// Keys in the tree, including deleted ones that no compaction has trimmed yet.
     public var keyCount: Int { tree.count }
 
-    /// Changes of keys since the store was made or restored.
+    /// The number of key changes since the store was created or restored.
     package var changeCount: Int { history.end }
 
     /// Tree nodes copied because a view held them.
@@ -140,12 +144,12 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// The members, by ascending id.
     public var members: [ClusterMember] { membership.members }
 
-    /// What is known of a member's directory.
+    /// Returns the record of a member's data directory, if it has reported one.
     public func directory(of member: UInt64) -> DirectoryRecord? {
         membership.reports.directory(of: member)
     }
 
-    /// Ids of removed members, ascending; they never come back.
+    /// The IDs of removed members, in ascending order. They are never reused.
     public var removedMemberIDs: [UInt64] { membership.removedIDs }
 
     var reader: RangeReader {
@@ -154,13 +158,13 @@ public struct Store: ~Copyable, @unchecked Sendable {
 
     // MARK: Reads
 
-    /// Answers a range on the present state.
+    /// Executes a range request on the current state.
     public func range(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
         try Validation.check(request)
         return try reader.range(request)
     }
 
-    /// Answers a range on the present state, nil if that would go beyond `bounds`.
+    /// Executes a range request on the current state, or returns nil if that would exceed `bounds`.
     public func range(
         _ request: RangeRequest, within bounds: RangeBounds, by principal: Principal? = nil
     ) throws(EtcdError) -> RangeOutcome? {
@@ -168,8 +172,8 @@ public struct Store: ~Copyable, @unchecked Sendable {
         return try reader.range(request, within: bounds, filter(request.keys, for: principal))
     }
 
-    /// A range on the present state, to be read in steps from a view of this state or a later one.
-    /// The header's revision is this state's, whatever the one given.
+    /// Prepares a range of the current state, to be read in steps from a view of this or a later
+    /// state. The header's revision is replaced by the store's.
     public func largeRange(
         _ request: RangeRequest, header: ResponseHeader, by principal: Principal? = nil
     ) throws(EtcdError) -> LargeResponse {
@@ -192,7 +196,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// The leases of one `LeaseShard`, by ascending id.
     public func leases(inShard shard: Int) -> [LeaseInfo] { leases.sorted(inShard: shard) }
 
-    /// Leases granted and not gone.
+    /// The number of leases that have not expired or been revoked.
     public var leaseCount: Int { leases.count }
 
     /// The keys attached to a lease, in order.
@@ -227,8 +231,8 @@ public struct Store: ~Copyable, @unchecked Sendable {
         return min(candidates.count, portions.endedLeases)
     }
 
-    /// A hash of everything visible at `revision` and above the last compaction (0: the newest
-    /// revision), as HashKV answers it.
+    /// Computes HashKV: a hash of all versions from the last compaction up to `revision`, or up to
+    /// the newest revision for 0.
     public func hashKV(revision requested: Int64) throws(EtcdError) -> HashKVResult {
         try reader.hashKV(revision: requested)
     }

@@ -5,7 +5,7 @@ import Testing
 @testable import KVCore
 
 extension Member {
-    /// A member of a cluster at the version with purges.
+    /// Returns a member at the cluster version that supports purges.
     static func purging() -> Member {
         let member = Member()
         let rules = ClusterRules(
@@ -38,7 +38,7 @@ private func text(_ bytes: some Collection<UInt8>) -> String {
     String(decoding: bytes, as: UTF8.self)
 }
 
-@Suite("Retained changes by revision")
+@Suite("Change history by revision")
 struct ChangePageTests {
     private static let keys = [
         "a", "a\0", "a/1", "a/2", "b/1", "b/secret", "c", "martlet/rollouts/to/b/",
@@ -57,7 +57,7 @@ struct ChangePageTests {
         return member
     }
 
-    /// The same list from the history by key.
+    /// Builds the expected list from the history query by key.
     private func expected(_ member: Member, where isWanted: (String) -> Bool) throws -> [String] {
         try member.kept("\0", end: "\0").filter { isWanted(text($0.key)) }
             .sorted { $0.numbers.modRevision > $1.numbers.modRevision }
@@ -109,7 +109,7 @@ struct ChangePageTests {
         #expect(changes == ["mine@2"] && cursors.isEmpty)
     }
 
-    @Test("each change comes with what it replaced, and says whether it was automatic")
+    @Test("each change has the value that it replaced, and is marked if it was automatic")
     func replaced() throws {
         let member = Member.purging()
         member.put("martlet/history/k", "50")
@@ -129,7 +129,7 @@ struct ChangePageTests {
         }
     }
 
-    @Test("earlier cluster versions store no mark for automatic changes")
+    @Test("earlier cluster versions do not mark automatic changes")
     func unmarked() throws {
         let member = Member.remembering()
         member.put("martlet/history/k", "50")
@@ -137,7 +137,7 @@ struct ChangePageTests {
         #expect(try member.kept("k").map(\.note.isAutomatic) == [false])
     }
 
-    @Test("the effects of a lease's end are those of revoking it")
+    @Test("the predicted effects of a last will match those of revoking its lease")
     func effects() throws {
         let member = Member.purging()
         member.grant(7, ttl: 60)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("What all members go by")
+@Suite("Cluster version, quota and alarms")
 struct ClusterRulesTests {
     private func raise(_ member: Member, quota: UInt64 = 1 << 30, version: UInt32 = 2) {
         member.apply(
@@ -15,7 +15,7 @@ struct ClusterRulesTests {
         member.apply(.alarm, AlarmRequest(action: action, member: id, kind: kind).encode())
     }
 
-    @Test("a snapshot is one that the first release reads, until the rules say otherwise")
+    @Test("snapshots use the first release's format until the cluster version is raised")
     func snapshotVersions() throws {
         let member = Member(limits: StoreLimits(quotaBytes: 1_000))
         member.put("k")
@@ -33,7 +33,7 @@ struct ClusterRulesTests {
         #expect(copy.snapshot() == snapshot)
     }
 
-    @Test("the version never falls, the quota does")
+    @Test("the cluster version never decreases, but the quota can")
     func version() {
         let member = Member()
         raise(member)
@@ -41,7 +41,7 @@ struct ClusterRulesTests {
         #expect(member.store.rules == ClusterRules(version: 2, quotaBytes: 7))
     }
 
-    @Test("the quota that counts is the common one")
+    @Test("the replicated quota takes precedence over the member's own")
     func quota() {
         let member = Member(limits: StoreLimits(quotaBytes: 200))
         raise(member, quota: 400)
@@ -52,7 +52,7 @@ struct ClusterRulesTests {
         #expect(member.put("e").error == .noSpace)
     }
 
-    @Test("the alarm for want of space comes with a refusal and goes when there is room for it")
+    @Test("a rejected write raises NOSPACE, which clears once that write would fit")
     func fullAlarm() throws {
         let member = Member(limits: StoreLimits(quotaBytes: 300))
         raise(member, quota: 300)
@@ -69,7 +69,7 @@ struct ClusterRulesTests {
         #expect(member.put("c", String(repeating: "v", count: 100)).error == nil)
     }
 
-    @Test("an alarm that somebody raised stays until somebody takes it back")
+    @Test("an alarm that a client raised stays until a client clears it")
     func raisedAlarm() {
         let member = Member()
         raise(member)
@@ -78,7 +78,7 @@ struct ClusterRulesTests {
         #expect(member.delete("a").error == nil)
         #expect(member.store.alarms == [Alarm(member: 0, kind: .noSpace)])
         guard case .alarms(let ended) = alarm(member, .deactivate, nil).outcome else {
-            Issue.record("an alarm's answer lists alarms")
+            Issue.record("the outcome does not list alarms")
             return
         }
         #expect(ended == [Alarm(member: 0, kind: .noSpace)])

@@ -7,7 +7,7 @@ import Testing
 @Suite("Compaction and views")
 struct CompactionTests {
     @Test(
-        "a fresh store counts as compacted at -1: 0 succeeds once, the present does, more doesn't")
+        "a new store can be compacted to revision 0 once and to 1, but not to a future revision")
     func bounds() {
         let member = Member()
         #expect(member.compact(-1).error == .compacted)
@@ -18,7 +18,7 @@ struct CompactionTests {
         #expect(member.store.compactedRevision == 1)
     }
 
-    @Test("trimming frees a value at once, not only with its chunk of the history")
+    @Test("trimming frees a value immediately, without waiting for its history chunk")
     func freesValues() {
         let member = Member()
         member.put("k", "1")
@@ -31,7 +31,7 @@ struct CompactionTests {
         #expect(first == nil)
     }
 
-    @Test("reads are refused from the moment the compaction applies, whatever was trimmed")
+    @Test("compacted revisions are rejected as soon as the compaction is applied, before trimming")
     func immediate() throws {
         let member = Member()
         for number in 1...10 { member.put("k", "\(number)") }
@@ -41,10 +41,10 @@ struct CompactionTests {
         #expect(try member.get("k", revision: 8)?.value == "7")
         #expect(
             try view.range(rangeRequest("k", revision: 3)).versions.map { KV($0).value } == ["2"],
-            "a view keeps its past")
+            "an earlier view can still read compacted revisions")
     }
 
-    @Test("trimming goes step by step, frees versions and drops deleted keys")
+    @Test("trimming proceeds in steps, frees versions and drops deleted keys")
     func trimming() throws {
         let member = Member()
         for number in 0..<100 {
@@ -62,7 +62,7 @@ struct CompactionTests {
         #expect(member.store.compactStep(budget: 1) == .finished)
     }
 
-    @Test("a view holds back the trimming of what it can see until it is released")
+    @Test("a view delays the trimming of its versions until it is released")
     func heldByView() throws {
         let member = Member()
         for number in 1...10 { member.put("k", "\(number)") }
@@ -77,7 +77,7 @@ struct CompactionTests {
         #expect(throws: EtcdError.compacted) { _ = try newer.range(rangeRequest("k", revision: 8)) }
     }
 
-    @Test("hashKV depends on what is visible, not on trimming, and covers the asked revision only")
+    @Test("hashKV is independent of trimming and of revisions after the requested one")
     func hashKV() throws {
         let (left, right) = (Member(), Member())
         for member in [left, right] {

@@ -23,7 +23,7 @@ struct CountTests {
     }
 
     @Test(
-        "a tree of three levels counts as a set does, now and at past revisions", arguments: 1...2)
+        "counts in a three-level tree match a set, at current and past revisions", arguments: 1...2)
     func againstSets(seed: Int) throws {
         var generator = Seeded(seed: UInt64(seed))
         var member = Member()
@@ -54,7 +54,7 @@ struct CountTests {
                     live.insert(number)
                 }
             }
-            // Revisions that differ only above the bits that a leaf stores.
+            // Jump ahead, so that some revisions differ only above the 15 bits that a leaf stores.
             if round % 20 == 19 { member.store.revision += 32_768 - Int64(generator.below(60)) }
             if round % 10 == 4 {
                 past.removeFirst(past.count / 2)
@@ -79,7 +79,7 @@ struct CountTests {
         }
     }
 
-    @Test("a page at a pinned revision examines its own keys, and those created or deleted since")
+    @Test("a page at a pinned revision examines only its keys and those created or deleted since")
     func cost() throws {
         let member = Member()
         fill(member, 0..<10_000)
@@ -98,7 +98,7 @@ struct CountTests {
         #expect(try member.store.range(request, within: tight) == nil)
     }
 
-    @Test("deleted keys that no compaction has trimmed are skipped, not visited")
+    @Test("untrimmed tombstones are skipped without being visited")
     func tombstones() throws {
         let member = Member()
         fill(member, 0..<10_000)

@@ -6,7 +6,7 @@ import Testing
 struct EnvelopeTests {
     private let origin = Origin(member: 0x0102_0304_0506_0708, boot: 9, sequence: .max)
 
-    @Test("what is encoded is decoded, and the bytes are those of the format page")
+    @Test("an envelope round-trips, and its bytes match the documented format")
     func roundTrip() throws {
         let bytes = Envelope.encode(
             kind: .txn, origin: origin, authRevision: 7, user: "root".raw, body: [1, 2, 3])
@@ -23,7 +23,7 @@ struct EnvelopeTests {
         #expect(envelope.extras.isEmpty)
     }
 
-    @Test("version 2 has a time, which the leader writes, and extras, which nobody has to know")
+    @Test("version 2 has a timestamp that the leader sets, and preserves unknown extras")
     func timed() throws {
         var bytes = Envelope.encode(
             kind: .put, origin: origin, time: 0, user: "root".raw, extras: [9, 1, 0, 7],
@@ -47,7 +47,7 @@ struct EnvelopeTests {
         #expect(plain == before)
     }
 
-    @Test("a slice that doesn't begin at 0 is read like any other")
+    @Test("an envelope is decoded from a slice with a non-zero start index")
     func slice() throws {
         let bytes = Envelope.encode(kind: .put, origin: origin, body: [5])
         let envelope = try Envelope(decoding: ([9, 9, 9] + bytes)[3...])
@@ -65,7 +65,7 @@ struct EnvelopeTests {
         }
     }
 
-    @Test("unknown versions, kinds and flags stop the reader")
+    @Test("unknown versions, kinds and flags are errors")
     func unknown() {
         var bytes = Envelope.encode(kind: .put, origin: origin, body: [1])
         bytes[0] = 3

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("Work that leaves the event loop")
+@Suite("Work off the event loop")
 struct ForkTests {
     private func filled() -> Member {
         let member = Member.remembering()
@@ -26,7 +26,7 @@ struct ForkTests {
     }
 
     @Test(
-        "a large entry changes nothing until its fork is adopted, and then all that it would have",
+        "a large entry has no effect until its fork is adopted, and then the same as inline",
         arguments: [EntryKind.deleteRange, .txn, .leaseRevoke, .leaseExpiry])
     func largeEntries(kind: EntryKind) throws {
         let (member, direct) = (filled(), filled())
@@ -44,7 +44,7 @@ struct ForkTests {
         member.store.adopt(&fork)
         #expect(direct.store.apply(envelope, index: index, term: 1, .nothing, keyLimit: 300) != nil)
         #expect(member.snapshot() == direct.snapshot() && member.snapshot() != before)
-        // A view from the meantime still holds trimming back.
+        // A view taken while the fork was running still delays trimming.
         member.index = index
         member.compact(member.store.revision)
         #expect(member.store.compactStep(budget: .max) == .heldByView)
@@ -65,7 +65,7 @@ struct ForkTests {
             != nil
     }
 
-    @Test("a confirmed commit of a range counts the pending changes that it is compared with")
+    @Test("a confirmed commit of a range is large if it is compared with many unconfirmed changes")
     func pendingChanges() throws {
         let member = filled()
         #expect(member.provisional(2, .deleteRange(deleteRequest("k", end: "l"))).error == nil)
@@ -75,7 +75,7 @@ struct ForkTests {
         #expect(try isInline(member, .provisional, leaseTransaction(3, key)))
     }
 
-    @Test("dropping a large deletion from the change history counts, by age and by size")
+    @Test("an entry that expires or evicts many change history records is not applied inline")
     func droppedChanges() throws {
         var limits = StoreLimits()
         limits.quotaBytes = 4 << 20
@@ -96,7 +96,7 @@ struct ForkTests {
         #expect(try isInline(member, .put, put("a")))
     }
 
-    @Test("a read-only transaction takes the branch of its own revision", arguments: [0, 1])
+    @Test("a deferred read-only transaction compares at its original revision", arguments: [0, 1])
     func lateComparison(version: Int64) throws {
         let member = filled()
         let request = txnRequest(
@@ -114,7 +114,7 @@ struct ForkTests {
         #expect(try large?.encodeAll(on: member.store.takeView()) == expected)
     }
 
-    @Test("hashes, leases and wills are the same when computed later, whatever happened since")
+    @Test("deferred hash, lease and last will responses are unaffected by later changes")
     func computedResponses() throws {
         let member = filled()
         #expect(member.provisional(2, .put(putRequest("p", "v"))).error == nil)
@@ -140,7 +140,8 @@ struct ForkTests {
         member.trim()
         for pair in zip(direct, deferred) {
             guard case (.message(let expected), .large(let large)) = pair else {
-                Issue.record("the bounds decide where a response is computed")
+                Issue.record(
+                    "expected a direct response without bounds, and a deferred one with them")
                 continue
             }
             var readers = RangeReaders()

@@ -10,7 +10,7 @@ struct IndirectPermissionTests {
     private static let refusal = all + "refusals/bob//web-1"
     private static let everything = rangeRequest(all, end: end)
 
-    /// Bob's rollout has revision 2 and is refused by web-1; Alice's has revision 3.
+    /// Bob's rollout has revision 2 and a failure report from web-1; Alice's has revision 3.
     private func member(version: UInt32 = ClusterRules.newestVersion) -> Member {
         let member = Member()
         member.apply(.clusterVersion, ClusterRules(version: version, quotaBytes: 1 << 30).encode())
@@ -83,7 +83,7 @@ struct IndirectPermissionTests {
     ]
 
     @Test(
-        "a write needs them: in apply from version 5 on, and before the proposal earlier",
+        "indirect permissions are checked in apply from cluster version 5, else before proposing",
         arguments: writes.indices)
     func write(index: Int) {
         let ((kind, body), allowed) = Self.writes[index]
@@ -101,7 +101,7 @@ struct IndirectPermissionTests {
     }
 
     @Test(
-        "every read omits staged values of keys that the caller may not read",
+        "every read omits the staged values of keys that the user may not read",
         arguments: ["alice", "bob"])
     func read(user: String) throws {
         let member = member()
@@ -141,7 +141,7 @@ struct IndirectPermissionTests {
             #expect(text.contains("values/alice/") == (user == "alice"), "\(index)")
         }
 
-        // A running watch follows the permissions.
+        // A permission change also affects a running watch.
         member.change(
             .revokePermission(
                 key: Array("bob/".utf8), rangeEnd: Array("bob0".utf8), role: Array("bob".utf8)))
@@ -152,7 +152,7 @@ struct IndirectPermissionTests {
         #expect(deliveries.isEmpty)
     }
 
-    @Test("a replay that stopped within a revision follows a change of permissions")
+    @Test("a replay that stopped within a revision respects a later permission change")
     func suspendedReplay() {
         let member = member()
         let puts = [Self.secret, Self.all + "x"].map { RequestOperation.put(putRequest($0, "")) }
@@ -175,7 +175,7 @@ struct IndirectPermissionTests {
         #expect(text.contains(Self.all + "x") && !text.contains(Self.secret))
     }
 
-    @Test("nobody catches up until a review in steps has ended all forbidden watches")
+    @Test("no watcher catches up until a permission review has canceled all unauthorized watches")
     func reviewInSteps() {
         let member = member()
         #expect(member.apply(.put, Self.put("bob/a").body, by: "root").error == nil)
@@ -203,7 +203,7 @@ struct IndirectPermissionTests {
         #expect(hub.watcherCount == 1)
     }
 
-    @Test("a range that spans the rollouts is denied only while other users have some")
+    @Test("a range that spans the rollout keys is denied only while other users' rollouts exist")
     func spanningRange() {
         let member = member()
         member.addUser("tail", (.readWrite, "k", "\0"))
@@ -213,7 +213,7 @@ struct IndirectPermissionTests {
         #expect(member.apply(kind, body, by: "tail").error == nil)
     }
 
-    @Test("another user's key cannot block a confirmation, which leaves attached keys alone")
+    @Test("another user's key on the lease cannot block a confirmation, and stays attached")
     func confirmation() throws {
         let member = member()
         func error(_ entry: Entry, by user: String) -> EtcdError? {

@@ -33,7 +33,7 @@ private func expected(_ entries: [String: Int64]) -> [String] {
 @Suite("The key tree")
 struct KeyTreeTests {
     @Test(
-        "random puts and removals leave exactly what a dictionary would, in order",
+        "after random puts and removals, the tree has the entries of a dictionary, in order",
         arguments: [1, 2, 3])
     func randomChanges(seed: Int) {
         var generator = Seeded(seed: UInt64(seed))
@@ -41,7 +41,7 @@ struct KeyTreeTests {
         var entries: [String: Int64] = [:]
         var views: [(TreeView<KeyOrder>, [String: Int64])] = []
         for step in 0..<30_000 {
-            // Grows at first, shrinks to nothing at last.
+            // The tree grows at first, and then shrinks.
             let growth = step < 12_000 ? 70 : 25
             let key = "/shared/prefix/\(generator.below(9_000))/\(generator.below(2))"
             if generator.chance(growth) {
@@ -73,8 +73,8 @@ struct KeyTreeTests {
         for (view, entries) in views { #expect(contents(view) == expected(entries)) }
     }
 
-    /// Keys that a search by a few of their bytes could take for one another: zeroes at the end, one
-    /// the beginning of the next, alike for longer than a head is.
+    /// Returns keys that a comparison of only a few bytes could confuse: with trailing zeroes,
+    /// prefixes of each other, or equal for longer than a separator's head.
     private static func similarKeys(_ count: Int, _ generator: inout Seeded) -> [[UInt8]] {
         let beginnings: [[UInt8]] = [
             [], Array("/a/long/beginning/".utf8), [0, 0, 0, 0, 0, 0, 0, 0], [0xff],
@@ -86,7 +86,7 @@ struct KeyTreeTests {
         }
     }
 
-    @Test("similar keys are told apart, those that are there and those that aren't")
+    @Test("lookups distinguish similar keys, whether present or absent")
     func similarKeys() {
         var generator = Seeded(seed: 12)
         let keys = Self.similarKeys(60_000, &generator)
@@ -107,14 +107,14 @@ struct KeyTreeTests {
             #expect(visited == present.sorted { $0.lexicographicallyPrecedes($1) })
         }
         check()
-        // From sorted entries, whose nodes are filled one after the other.
+        // Repeat with a tree that is bulk-built from sorted entries.
         var builder = KeyTree<KeyOrder>.Builder()
         for key in present.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             builder.append(version(key))
         }
         tree = builder.finish()
         check()
-        // Until nothing is left: nodes are joined on every level.
+        // Remove all keys, which merges nodes on every level.
         let order = keys.prefix(30_000).sorted {
             $0.reversed().lexicographicallyPrecedes($1.reversed())
         }
@@ -126,7 +126,7 @@ struct KeyTreeTests {
         #expect(tree.count == 0)
     }
 
-    @Test("a scan from any key, there or not, begins with the next one")
+    @Test("a scan from any key, present or absent, starts at the first key not below it")
     func scanFromAnywhere() {
         var generator = Seeded(seed: 13)
         let keys = Self.similarKeys(20_000, &generator)
@@ -147,7 +147,7 @@ struct KeyTreeTests {
     }
 
     @Test(
-        "a tree built from sorted entries equals one built by puts, at every size around a node",
+        "a bulk-built tree has the right entries at sizes around the node capacities",
         arguments: [0, 1, 55, 56, 57, 64, 65, 3_136, 3_137, 20_000])
     func bulkBuild(size: Int) {
         var builder = KeyTree<KeyOrder>.Builder()
@@ -170,7 +170,7 @@ struct KeyTreeTests {
         #expect(contents(tree.reader) == expected(entries))
     }
 
-    @Test("after a view a put copies at most one path, and no node without one")
+    @Test("a put copies at most one path after a view, and no node otherwise")
     func copiesOnePath() {
         var tree = KeyTree<KeyOrder>()
         for number in 0..<100_000 { tree.upsert(version("key/\(number)")) }
@@ -193,7 +193,7 @@ struct KeyTreeTests {
         #expect(tree.nodeCopies - before == nodes, "every node is copied once per view")
     }
 
-    @Test("a place is good until the tree changes, and no longer")
+    @Test("using a located slot after the tree has changed traps")
     func placeBehindAChange() async {
         await #expect(processExitsWith: .failure) {
             var tree = KeyTree<KeyOrder>()
@@ -209,7 +209,7 @@ struct KeyTreeTests {
         #expect("a".raw.withUnsafeBytes { tree.find($0) }?.version == 2)
     }
 
-    @Test("the keys of one lease stand together, in order")
+    @Test("the keys of one lease are adjacent and sorted")
     func leaseOrder() {
         var tree = KeyTree<LeaseOrder>()
         for number in 0..<500 {
@@ -228,7 +228,7 @@ struct KeyTreeTests {
         }
     }
 
-    @Test("keys of many leases are found, whatever lease and key they share with others")
+    @Test("lookups distinguish entries that share a lease or a key")
     func manyLeases() {
         var tree = KeyTree<LeaseOrder>()
         let leases: [Int64] = [.min, -1, 0, 1, .max] + (2..<400).map { $0 << 32 }
@@ -246,7 +246,7 @@ struct KeyTreeTests {
         }
     }
 
-    @Test("a lease of many keys is removed from between others, key by key")
+    @Test("removing a large lease key by key leaves the neighbouring leases intact")
     func removalOfALargeLease() {
         var generator = Seeded(seed: 14)
         var tree = KeyTree<LeaseOrder>()
@@ -281,7 +281,7 @@ struct KeyTreeTests {
         #expect(head.modRevision == 1_000_002)
     }
 
-    @Test("a word of bytes is what stands there, and zeroes behind the end")
+    @Test("a big-endian word has the bytes at its offset, zero-padded past the end")
     func wordOfBytes() {
         for count in 0..<20 {
             let bytes = (0..<count).map { UInt8($0 + 0xe0) }

@@ -8,14 +8,14 @@ import Testing
 struct LargeRangeTests {
     private static let header = ResponseHeader(clusterID: 7, memberID: 8, revision: 1, raftTerm: 9)
 
-    /// The answer in one piece.
+    /// Returns the response as it is encoded in one piece.
     private func whole(_ member: Member, _ request: RangeRequest) throws -> [UInt8] {
         var bytes: [UInt8] = []
         try member.answer(request).encodeResponse(Self.header, into: &bytes)
         return bytes
     }
 
-    /// Begins to read a range under the id 1.
+    /// Starts reading a range under the ID 1.
     private func begin(
         _ member: Member, _ request: RangeRequest, maxSortedKeys: Int = RangeReaders.maxSortedKeys
     ) throws -> RangeReaders {
@@ -77,7 +77,7 @@ struct LargeRangeTests {
     }
 
     @Test(
-        "read in steps are the bytes of one piece, while the map goes on and views change",
+        "a range read in steps equals one read at once, despite concurrent writes and new views",
         arguments: 0..<40)
     func equality(seed: Int) throws {
         var generator = Seeded(seed: UInt64(seed))
@@ -103,7 +103,7 @@ struct LargeRangeTests {
         }
     }
 
-    @Test("with a limit keep few of the keys they sort")
+    @Test("a sorted range with a limit retains few of the keys that it sorts")
     func pruning() throws {
         let member = Member()
         for number in 0..<15_000 { member.put("k\(number)", "\(number * 7_919 % 15_000)") }
@@ -114,18 +114,18 @@ struct LargeRangeTests {
             var readers = try begin(member, request, maxSortedKeys: 5_000)
             #expect(
                 try finish(&readers, visits: { 512 }) == whole(member, request),
-                "\(target), of which more than 5,000 at once would be an error")
+                "sorting by \(target) must not retain more than 5,000 keys")
         }
         let all = rangeRequest("\0", end: "\0", order: .descend)
         var readers = try begin(member, all, maxSortedKeys: 5_000)
         #expect(throws: EtcdError.tooManyRequests) { try finish(&readers) }
         #expect(readers.count == 0)
-        // Of those that get their order from the tree nothing is kept, however many there are.
+        // A range in key order retains no keys, however many it has.
         var plain = try begin(member, rangeRequest("\0", end: "\0"), maxSortedKeys: 0)
         #expect(try finish(&plain).count > 15_000)
     }
 
-    @Test("make no step larger than they are told")
+    @Test("each step stays within its limits on keys and bytes")
     func stepSizes() throws {
         let member = Member()
         for number in 0..<2_000 { member.put("k\(number)", String(repeating: "v", count: 100)) }
@@ -146,7 +146,7 @@ struct LargeRangeTests {
 
     // MARK: - Views
 
-    @Test("hold no view but the newest, until a compaction overtakes them")
+    @Test("a range holds only the newest view until a compaction overtakes it")
     func views() throws {
         let member = Member()
         for number in 0..<100 { member.put("k\(number)") }
@@ -160,7 +160,7 @@ struct LargeRangeTests {
         }
         member.compact(member.store.revision)
         readers.use(member.store.takeView())
-        #expect(readers.viewCount == 2, "the newest, and the last before the compaction")
+        #expect(readers.viewCount == 2, "the newest view, and the last one before the compaction")
         #expect(member.store.compactStep(budget: .max) == .heldByView)
         member.put("k1")
         member.compact(member.store.revision)
@@ -171,7 +171,7 @@ struct LargeRangeTests {
         #expect(member.store.compactStep(budget: .max) == .finished)
     }
 
-    @Test("that a compaction overtook long ago fail, and hold nothing back")
+    @Test("a range overtaken by a compaction fails after the grace period and releases its view")
     func compacted() throws {
         let member = Member()
         for number in 0..<100 { member.put("k\(number)") }
@@ -193,7 +193,7 @@ struct LargeRangeTests {
         #expect(try readers.step(1, visits: 10, bytes: 10).map { _ in "a step" } == nil)
     }
 
-    @Test("of slow clients hold no view at all and go on from a newer one")
+    @Test("a slow client's range holds no view, and resumes from a newer one")
     func idle() throws {
         let member = Member()
         for number in 0..<100 { member.put("k\(number)") }
@@ -210,7 +210,7 @@ struct LargeRangeTests {
         #expect(expected.suffix(rest.count) == rest[...])
     }
 
-    /// The bytes behind what was read already.
+    /// Returns the remaining bytes of the response.
     private func finishEncoding(_ readers: inout RangeReaders) throws -> [UInt8] {
         var rest: [UInt8] = []
         while let step = try readers.step(1, visits: 10, bytes: 100) {
@@ -219,7 +219,7 @@ struct LargeRangeTests {
         return rest
     }
 
-    @Test("that are given up let go of their views")
+    @Test("a cancelled range releases its view")
     func end() throws {
         let member = Member()
         for number in 0..<100 { member.put("k\(number)") }
@@ -230,9 +230,9 @@ struct LargeRangeTests {
         #expect(member.store.compactStep(budget: .max) == .finished)
     }
 
-    // MARK: - What is small
+    // MARK: - Thresholds
 
-    @Test("begin where keys, bytes or steps down a key's history become too many")
+    @Test("a range is large once it exceeds the bound on keys, older versions or bytes")
     func bounds() throws {
         let member = Member()
         for number in 0..<10 { member.put("k\(number)", String(repeating: "v", count: 98)) }
@@ -244,12 +244,12 @@ struct LargeRangeTests {
         #expect(try fits(all, visits: 10, bytes: 1_000))
         #expect(try !fits(all, visits: 9, bytes: 1_000))
         #expect(try fits(all, visits: 10, bytes: 901))
-        #expect(try !fits(all, visits: 10, bytes: 900), "nine are as many bytes")
+        #expect(try !fits(all, visits: 10, bytes: 900), "nine keys already reach the byte bound")
         var few = all
         few.limit = 2
-        #expect(try fits(few, visits: 10, bytes: 301), "what the limit leaves out has no bytes")
-        #expect(try fits(few, visits: 3, bytes: 1_000), "and is counted without a visit")
-        #expect(try !fits(few, visits: 2, bytes: 1_000), "one more than the limit is visited")
+        #expect(try fits(few, visits: 10, bytes: 301), "keys beyond the limit add no bytes")
+        #expect(try fits(few, visits: 3, bytes: 1_000), "keys beyond the limit are not visited")
+        #expect(try !fits(few, visits: 2, bytes: 1_000), "one key beyond the limit is visited")
         var keysOnly = all
         keysOnly.keysOnly = true
         #expect(try fits(keysOnly, visits: 10, bytes: 19))

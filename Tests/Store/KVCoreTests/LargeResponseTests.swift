@@ -35,7 +35,8 @@ struct LargeResponseTests {
     ]
 
     @Test(
-        "equal those built at once, in bounded pieces while writes go on", arguments: 0..<3,
+        "a large response has bounded pieces and the same bytes, despite later writes",
+        arguments: 0..<3,
         [0, 1, 2_000])
     func sameBytes(request: Int, budget: Int) throws {
         let (kind, body) = Self.requests[request]

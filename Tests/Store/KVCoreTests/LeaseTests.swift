@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Leases")
 struct LeaseTests {
-    @Test("granting needs a free id other than 0 and a TTL within bounds")
+    @Test("a grant needs an unused, non-zero ID and a TTL within bounds")
     func grant() {
         let member = Member()
         #expect(member.grant(1, ttl: 5).error == nil)
@@ -17,10 +17,10 @@ struct LeaseTests {
         #expect(member.grant(2, ttl: 9_000_000_000).error == nil)
         #expect(member.grant(-3).error == nil)
         #expect(member.store.allLeases().map(\.id) == [-3, 1, 2])
-        #expect(member.store.revision == 1, "leases don't advance the revision")
+        #expect(member.store.revision == 1, "lease grants do not advance the revision")
     }
 
-    @Test("a put on a lease that doesn't exist is refused")
+    @Test("a put with an unknown lease is rejected")
     func unknownLease() {
         #expect(Member().put("k", lease: 1).error == .leaseNotFound)
     }
@@ -44,7 +44,7 @@ struct LeaseTests {
         #expect(keys(1) == [])
     }
 
-    @Test("revoking deletes the keys in order and in one revision")
+    @Test("revoking a lease deletes its keys in order and in one revision")
     func revoke() throws {
         let member = Member()
         member.grant(1)
@@ -59,14 +59,14 @@ struct LeaseTests {
         #expect(try member.range(rangeRequest("\0", end: "\0")).map(\.key) == ["free"])
     }
 
-    @Test("revoking a lease without keys doesn't advance the revision")
+    @Test("revoking a lease without keys does not advance the revision")
     func revokeEmpty() {
         let member = Member()
         member.grant(1)
         #expect(member.revoke(1).revision == 1)
     }
 
-    @Test("an expiry gives each lease a revision of its own, in the order of the entry")
+    @Test("an expiry entry gives each lease its own revision, in the entry's order")
     func expiry() {
         let member = Member()
         for id in Int64(1)...3 {
@@ -75,7 +75,7 @@ struct LeaseTests {
         }
         let result = member.expire([3, 9, 1, 3])
         guard case .leaseExpiry(let ids) = result.outcome else {
-            Issue.record("not an expiry")
+            Issue.record("the outcome is not a lease expiry")
             return
         }
         #expect(Set(ids) == [1, 3])
@@ -84,7 +84,7 @@ struct LeaseTests {
         #expect(member.store.lease(2) != nil)
     }
 
-    @Test("an expiry proposed in another term is void")
+    @Test("an expiry proposed in another term has no effect")
     func voidExpiry() {
         let member = Member()
         member.grant(1)
@@ -92,13 +92,13 @@ struct LeaseTests {
         member.term = 4
         let hash = member.store.stateHash
         guard case .leaseExpiryVoid = member.expire([1], term: 3).outcome else {
-            Issue.record("not void")
+            Issue.record("the expiry took effect")
             return
         }
         #expect(member.store.lease(1) != nil && member.store.stateHash == hash)
     }
 
-    @Test("a checkpoint records what is left, within the granted time, and clears it with 0")
+    @Test("a checkpoint records the remaining TTL, capped at the granted TTL, and 0 clears it")
     func checkpoint() {
         let member = Member()
         member.grant(1, ttl: 10)
@@ -116,7 +116,7 @@ struct LeaseTests {
         #expect(checkpoint(-1) == 0)
     }
 
-    @Test("an expiry entry takes at most 500 leases and 2,000 keys, one large lease goes alone")
+    @Test("an expiry entry has at most 500 leases and 2,000 keys, or a single larger lease")
     func batches() {
         let member = Member()
         for id in Int64(1)...600 { member.grant(id) }
@@ -132,7 +132,7 @@ struct LeaseTests {
         #expect(member.store.expiryBatchCount([4, 2, 5]) == 3)
     }
 
-    @Test("the bodies of expiry and checkpoint survive a round trip; damaged ones are refused")
+    @Test("expiry and checkpoint bodies round-trip, and damaged ones are rejected")
     func bodies() {
         let expiry = LeaseExpiry(term: 7, ids: [1, -2, .max])
         #expect(LeaseExpiry.decode(expiry.encode()[...]) == expiry)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("A change of the membership")
+@Suite("Membership changes")
 struct MembershipChangeTests {
     private func member(
         _ id: UInt64, _ role: MemberRole = .voter, isStarted: Bool = true
@@ -31,7 +31,7 @@ struct MembershipChangeTests {
 
     private let three = [1, 2, 3] as [UInt64]
 
-    @Test("adds a voter that counts when it has caught up, and a learner that stays one")
+    @Test("a new voter is added as staging, and a new learner as a learner")
     func add() throws {
         let view = view(three.map { member($0) })
         let voter = try view.record(
@@ -43,7 +43,7 @@ struct MembershipChangeTests {
         #expect(learner.members.last?.role == .learner)
     }
 
-    @Test("is refused as etcd refuses it")
+    @Test("invalid changes are rejected with etcd's errors")
     func refusals() {
         let all = view(three.map { member($0) })
         let new = MembershipChange.add(peerURLs: ["http://new:2380"], isLearner: false)
@@ -59,7 +59,7 @@ struct MembershipChangeTests {
         #expect(
             refusal(learning, .add(peerURLs: ["http://new:2380"], isLearner: true))
                 == .tooManyLearners)
-        // Two that were never started are as many as three can carry.
+        // Three started members are a majority for at most two unstarted ones.
         let unstarted = three.map { member($0) } + [member(4, isStarted: false)]
         #expect(refusal(view(unstarted), new) == nil)
         #expect(
@@ -68,7 +68,7 @@ struct MembershipChangeTests {
         #expect(refusal(view([member(1)]), new) == nil)
     }
 
-    @Test("needs a quorum of the new voters that is in contact and caught up")
+    @Test("a change needs a quorum of the new voters that is active and up to date")
     func newQuorum() {
         let all = three.map { member($0) }
         let growing = all + [member(4, .learner)]
@@ -83,7 +83,7 @@ struct MembershipChangeTests {
                 == .unhealthyCluster)
     }
 
-    @Test("leaves a majority that is up, and never nobody")
+    @Test("a removal must leave at least one voter and an active majority")
     func removal() throws {
         #expect(refusal(view([member(1)]), .remove(id: 1)) == .notEnoughStartedMembers)
         #expect(
@@ -95,7 +95,7 @@ struct MembershipChangeTests {
         let record = try view(all).record(after: .remove(id: 2), newID: 7)
         #expect(record.members.map(\.id) == [1, 3])
         #expect(record.removedIDs == [2, 9])
-        // A voter to be that can't be reached goes as it came.
+        // An unreachable staging member can always be removed.
         #expect(refusal(view(all + [member(4, .staging)], down: [4]), .remove(id: 4)) == nil)
     }
 }

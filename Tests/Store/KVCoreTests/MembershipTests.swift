@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("Members")
+@Suite("The member table")
 struct MembershipTests {
     private let record = MembershipRecord(
         members: [
@@ -11,7 +11,7 @@ struct MembershipTests {
             .init(id: 5, peerURLs: ["http://b:2380"], role: .learner),
         ], removedIDs: [8, 3])
 
-    @Test("a configuration replaces the members and keeps what they announced")
+    @Test("a configuration replaces the members and keeps their announced attributes")
     func configuration() {
         let member = Member()
         member.apply(.configuration, record.encode())
@@ -30,17 +30,17 @@ struct MembershipTests {
         let five = member.store.members[1]
         #expect(five.role == .voter && five.name == "b" && five.clientURLs == ["http://b:2379"])
         #expect(five.directoryID == attributes.directoryID)
-        #expect(member.store.removedMemberIDs == [3, 8, 9], "removed ids are kept for ever")
+        #expect(member.store.removedMemberIDs == [3, 8, 9], "removed IDs are kept forever")
     }
 
-    @Test("attributes of somebody who is no member are refused")
+    @Test("attributes of an unknown member are rejected")
     func stranger() {
         let attributes = MemberAttributes(
             id: 5, name: "b", clientURLs: [], directoryID: [UInt8](repeating: 7, count: 16))
         #expect(Member().apply(.memberAttributes, attributes.encode()).error == .memberNotFound)
     }
 
-    @Test("records survive a round trip; truncated and repetitive ones are refused")
+    @Test("records round-trip, and truncated ones or ones with duplicate IDs are rejected")
     func bodies() {
         #expect(MembershipRecord.decode(record.encode()[...]) == record)
         for count in 0..<record.encode().count {

@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVCore
 
-/// Bytes of a message that wraps a transaction for a lease.
+/// Encodes the request of a confirmed commit or a last will.
 func leaseTransaction(_ lease: Int64, _ txn: TxnRequest?) -> [UInt8] {
     var body: [UInt8] = []
     WireWriter.appendInt64(1, lease, to: &body)
@@ -18,7 +18,7 @@ func leaseTransaction(_ lease: Int64, _ txn: TxnRequest?) -> [UInt8] {
 }
 
 extension Member {
-    /// A member of a cluster that remembers.
+    /// Returns a member at the cluster version that supports the change history.
     static func remembering(_ limits: StoreLimits = StoreLimits()) -> Member {
         let member = Member(limits: limits)
         let rules = ClusterRules(
@@ -27,7 +27,7 @@ extension Member {
         return member
     }
 
-    /// Applies what a client asked for at some time; with a reason if it is a person's.
+    /// Applies a client's request with a timestamp. A reason makes it a manual change.
     @discardableResult
     func ask(
         _ kind: EntryKind, _ body: [UInt8], at time: UInt64 = 1, because reason: String? = nil
@@ -68,9 +68,9 @@ extension Member {
 
 private func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
-@Suite("What people change is kept")
+@Suite("Change history")
 struct KeptHistoryTests {
-    @Test("with who, when and why, and with what it replaced, whatever is compacted")
+    @Test("a manual change keeps its author, time, reason and previous value across compaction")
     func outlivesCompaction() throws {
         let member = Member.remembering()
         member.put("a", "program")
@@ -96,14 +96,14 @@ struct KeptHistoryTests {
         #expect(try member.kept("a", end: "c").count == 4)
     }
 
-    @Test("programs' changes are kept where somebody asked for it")
+    @Test("automatic changes are retained under prefixes with a retention setting")
     func prefixes() throws {
         let member = Member.remembering()
         member.put("p/1", "a")
         member.put("martlet/history/p/", "50")
         for value in 1...60 { member.put("p/1", "\(value)") }
         member.put("q", "1")
-        #expect(try member.kept("p/1").count == 50, "as many as of people's")
+        #expect(try member.kept("p/1").count == 50, "the same limit as for manual changes")
         #expect(try member.kept("q").isEmpty)
         member.put("martlet/history/p/", "55")
         for value in 1...60 { member.put("p/1", "\(value)") }
@@ -113,7 +113,7 @@ struct KeptHistoryTests {
         #expect(try member.kept("p/1").first.map { text($0.value) } == "60")
     }
 
-    @Test("pages go on where the last one ended")
+    @Test("each page continues where the previous one ended")
     func pages() throws {
         let member = Member.remembering()
         for number in 0..<30 { member.put("k\(number % 3)", "\(number)", because: "") }
@@ -132,7 +132,7 @@ struct KeptHistoryTests {
         #expect(Set(seen).count == 30)
     }
 
-    @Test("it takes a tenth of the quota at most, and forgets the oldest first")
+    @Test("the history uses at most a tenth of the quota, and evicts the oldest changes first")
     func share() throws {
         let member = Member.remembering(StoreLimits(quotaBytes: 100_000))
         for number in 0..<200 {
@@ -146,7 +146,7 @@ struct KeptHistoryTests {
         #expect(member.store.keptBeginning == kept.last!.numbers.modRevision)
     }
 
-    @Test("age takes what came up to a revision")
+    @Test("expiry by age removes all changes up to a revision")
     func age() throws {
         let member = Member.remembering()
         for time in 1...5 { member.put("k", "\(time)", at: UInt64(time) * 10, because: "") }
@@ -158,7 +158,7 @@ struct KeptHistoryTests {
         #expect(outdated(9) == nil)
         #expect(outdated(1_000) == 6)
         #expect(outdated(1_000, atOnce: 10) == 3)
-        #expect(outdated(1_000, atOnce: 0) == 2, "it goes on by one at least")
+        #expect(outdated(1_000, atOnce: 0) == 2, "it covers at least one revision")
         var body: [UInt8] = []
         body.append(littleEndian: revision)
         member.apply(.forget, body)
@@ -166,7 +166,7 @@ struct KeptHistoryTests {
         #expect(member.store.keptBeginning == 5)
     }
 
-    @Test("a change of very much doesn't drive out what was kept before")
+    @Test("a very large change does not evict the earlier history")
     func largeDeletion() throws {
         var limits = StoreLimits(quotaBytes: 100_000)
         limits.keptChangesAtOnce = 20
@@ -185,7 +185,7 @@ struct KeptHistoryTests {
         #expect(kept.allSatisfy { $0.isDeletion && $0.before == nil && $0.previousRevision > 0 })
     }
 
-    @Test("what a key was before the last compaction isn't taken for nothing")
+    @Test("a key deleted before the last compaction is not recorded as never having existed")
     func forgottenPast() throws {
         let member = Member.remembering()
         member.put("k", "1")
@@ -194,8 +194,8 @@ struct KeptHistoryTests {
         member.compact(member.store.revision)
         member.put("k", "2", because: "")
         #expect(try member.kept("new").map(\.previousRevision) == [0])
-        #expect(try member.kept("k").map(\.previousRevision) == [3], "when it was deleted")
-        // Nor was it gone all the time since somebody deleted it.
+        #expect(try member.kept("k").map(\.previousRevision) == [3], "the revision of its deletion")
+        // An automatic put and deletion after a recorded deletion must not be overlooked either.
         member.ask(.deleteRange, encoded(deleteRequest("k").encode), because: "")
         member.put("k", "3")
         member.delete("k")
@@ -204,7 +204,7 @@ struct KeptHistoryTests {
         #expect(try member.kept("k").first?.previousRevision == 8)
     }
 
-    @Test("a new key is known as new after a compaction, unless its folder had deletions")
+    @Test("after a compaction, a key is recorded as new unless its prefix had unrecorded deletions")
     func newKeys() throws {
         let member = Member.remembering()
         member.put("busy/1", "")
@@ -215,7 +215,7 @@ struct KeptHistoryTests {
         member.put("calm/1", "", because: "")
         #expect(try member.kept("busy/2").map(\.previousRevision) == [3])
         #expect(try member.kept("calm/1").map(\.previousRevision) == [0])
-        // What people delete is known itself.
+        // A manual deletion has its own record, so it does not affect the prefix.
         member.ask(.deleteRange, encoded(deleteRequest("calm/1").encode), because: "")
         member.compact(member.store.revision)
         member.put("calm/2", "", because: "")
@@ -224,7 +224,7 @@ struct KeptHistoryTests {
         #expect(copy.store.memory.deletions == member.store.memory.deletions)
     }
 
-    @Test("what is forgotten leaves its value to the next change of its key")
+    @Test("a removed record passes its value to the key's next record")
     func takenOver() throws {
         var limits = StoreLimits()
         limits.keptVersions = 2
@@ -247,18 +247,18 @@ struct KeptHistoryTests {
         #expect(copy.store.keptBytes == member.store.keptBytes)
     }
 
-    @Test("times tell revisions: recent ones to the second, older ones less exactly")
+    @Test("times map to revisions: recent ones to the second, older ones less precisely")
     func times() throws {
         let member = Member.remembering()
         func revision(at time: UInt64) -> Int64 { member.store.revision(at: time, now: .max) }
         #expect(revision(at: 5) == 1, "nothing has changed yet")
         for second in 10..<10_000 as Range<UInt64> {
             member.ask(.put, encoded(putRequest("k", "").encode), at: second * 1_000)
-            // Too close to be a moment of its own.
+            // This change is too close to the previous one to get its own time mark.
             if second == 10 { member.ask(.put, encoded(putRequest("k", "").encode), at: 10_400) }
             if second == 11 { #expect(revision(at: 10_500) == 3) }
         }
-        #expect(revision(at: 9_999) == 1, "the cluster began with nothing")
+        #expect(revision(at: 9_999) == 1, "the time before the first change")
         #expect(revision(at: 99_999_000) == member.store.revision)
         for second in [20, 5_000, 9_000, 9_998] as [UInt64] {
             let exact = Int64(second) - 7
@@ -269,7 +269,7 @@ struct KeptHistoryTests {
         #expect(member.store.memory.times.marks.count <= TimeMarks.limit)
     }
 
-    @Test("a clock that was wrong for a while makes no other time wrong", arguments: [-1, 1])
+    @Test("a temporarily wrong clock does not affect lookups of other times", arguments: [-1, 1])
     func wrongClock(direction: Int64) throws {
         let member = Member.remembering()
         let day: Int64 = 86_400
@@ -286,14 +286,14 @@ struct KeptHistoryTests {
                 at: UInt64((start + second) * 1_000), now: UInt64((start + 3_000) * 1_000))
             #expect(found == revisions[second], "\(second)")
         }
-        // Nor does anything stay for ever because of it.
+        // The wrong timestamps do not prevent changes from expiring either.
         let end = UInt64((start + 2 * day) * 1_000)
         #expect(
             member.store.outdatedRevision(before: end, now: end, atOnce: .max)
                 == member.store.revision)
     }
 
-    @Test("a clock that was ahead for long says nothing right after it was mended")
+    @Test("timestamps of a clock that ran ahead for long are ignored once it is corrected")
     func mendedClock() {
         let member = Member.remembering()
         let day: UInt64 = 86_400
@@ -309,7 +309,8 @@ struct KeptHistoryTests {
     @Test(
         "a wrong clock makes the times around it ambiguous",
         arguments: [
-            // Minutes at which changes were stamped, and then: ambiguous ones, certain ones.
+            // Each case has the timestamps of changes, ambiguous times and unambiguous times, in
+            // minutes.
             ([10, 20, 30], [], [5, 15, 35]),
             ([10, 20, 900, 901, 50, 60], [25, 45], [15, 55]),
             ([10, 20, 1, 2, 50, 60, 70], [15, 25, 45], [55, 75]),
@@ -329,7 +330,9 @@ struct KeptHistoryTests {
         #expect(found == ambiguous)
     }
 
-    @Test("keys with zeroes keep apart", arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(
+        "record keys preserve the order of keys with zero bytes",
+        arguments: 1...3 as ClosedRange<UInt64>)
     func places(seed: UInt64) {
         var random = Seeded(seed: seed)
         func key() -> [UInt8] {
@@ -353,7 +356,7 @@ struct KeptHistoryTests {
         }
     }
 
-    @Test("before all members know of it nothing is kept")
+    @Test("an older cluster version records no history and rejects confirmed commits and wills")
     func gate() throws {
         let member = Member()
         member.put("a", "1", because: "early")
@@ -363,9 +366,9 @@ struct KeptHistoryTests {
     }
 }
 
-@Suite("Last wills")
+@Suite("Confirmed commits and last wills")
 struct LastWillTests {
-    @Test("changes are taken back when their lease ends, but for what others changed")
+    @Test("unconfirmed changes are reverted when their lease expires, unless overwritten since")
     func takenBack() throws {
         for isCompacted in [false, true] {
             let member = Member.remembering()
@@ -386,7 +389,7 @@ struct LastWillTests {
             }
             let before = member.store.revision
             member.expire([7])
-            #expect(member.store.revision == before + 1, "all at once")
+            #expect(member.store.revision == before + 1, "the revert is one revision")
             #expect(try member.value("a") == "old")
             #expect(try member.value("b") == nil)
             #expect(try member.value("c") == "somebody's")
@@ -401,7 +404,7 @@ struct LastWillTests {
         }
     }
 
-    @Test("a key that others deleted stays so, whatever is compacted", arguments: [false, true])
+    @Test("a revert does not restore a key that a later write deleted", arguments: [false, true])
     func deletedByOthers(isCompacted: Bool) throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -415,7 +418,7 @@ struct LastWillTests {
         #expect(member.store.memory.wills.ended.last?.leftKeys == [[0x61]])
     }
 
-    @Test("a lease that takes the new value along leaves the old one", arguments: [7, 8])
+    @Test("a revert restores a key whose new value was deleted with its lease", arguments: [7, 8])
     func attached(lease: Int64) throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -426,7 +429,7 @@ struct LastWillTests {
         #expect(try member.value("a") == "old")
     }
 
-    @Test("a key that a last will has written meanwhile is left alone")
+    @Test("a revert skips a key that a last will has written meanwhile")
     func writtenByWill() throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -437,7 +440,7 @@ struct LastWillTests {
         #expect(try member.value("a") == "will's")
     }
 
-    @Test("what is confirmed stays, and can't be confirmed twice")
+    @Test("a confirmed change persists, and cannot be confirmed twice")
     func confirmed() throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -450,7 +453,7 @@ struct LastWillTests {
         #expect(member.store.memory.wills.ended.map(\.outcome) == [.cancelled])
     }
 
-    @Test("what has changed nothing doesn't wait")
+    @Test("a confirmed commit that changes nothing needs no confirmation")
     func nothing() {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -458,7 +461,7 @@ struct LastWillTests {
         #expect(member.store.memory.wills.sorted.isEmpty)
     }
 
-    @Test("a key changes provisionally once at a time")
+    @Test("a key can have only one unconfirmed change at a time")
     func conflicts() throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -467,7 +470,7 @@ struct LastWillTests {
         let refusal = EtcdError.changeIsWaiting(key: [0x61], lease: 7)
         #expect(
             refusal.message.contains("kvctl confirm 0000000000000007 --take-back"),
-            "as kvctl named it")
+            "the lease ID is formatted as kvctl prints it")
         #expect(member.provisional(8, .put(putRequest("a", "2"))).error == refusal)
         #expect(member.provisional(7, .deleteRange(deleteRequest("A", end: "z"))).error == refusal)
         #expect(member.provisional(9, .put(putRequest("b", "2"))).error == .leaseNotFound)
@@ -476,7 +479,7 @@ struct LastWillTests {
         #expect(member.provisional(8, .put(putRequest("a", "2"))).error == nil)
     }
 
-    @Test("no more changes wait than are taken back at once")
+    @Test("a lease cannot have more unconfirmed changes than one entry can revert")
     func limit() {
         var limits = StoreLimits()
         limits.provisionalChanges = 3
@@ -491,7 +494,7 @@ struct LastWillTests {
         #expect(member.provisional(7, .put(putRequest("c", "1"))).error == nil)
     }
 
-    @Test("what is to be put back needs room, too") func room() {
+    @Test("the previous values of a confirmed commit must fit into the quota") func room() {
         let member = Member.remembering(StoreLimits(quotaBytes: 10_000))
         member.grant(7, ttl: 60)
         member.put("a", String(repeating: "x", count: 6_000))
@@ -499,7 +502,7 @@ struct LastWillTests {
         #expect(member.provisional(7, .put(putRequest("b", ""))).error == nil)
     }
 
-    @Test("a transaction runs when its lease ends, unless it can't")
+    @Test("a last will's transaction runs when its lease is revoked, and a failure is recorded")
     func transaction() throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -509,7 +512,7 @@ struct LastWillTests {
             [compare("owner", .version, .equal, .version(0))],
             then: [.put(putRequest("owner", "nobody"))])
         #expect(member.will(7, txn).error == nil)
-        #expect(member.store.leaseBytes > 128, "it has room for what it will write")
+        #expect(member.store.leaseBytes > 128, "the will is charged to the quota")
         #expect(
             member.will(8, txnRequest(then: [.put(putRequest("x", "", lease: 99))])).error == nil)
         member.revoke(7)
@@ -521,7 +524,7 @@ struct LastWillTests {
         #expect(member.store.memory.wills.ended.last?.failure == EtcdError.leaseNotFound.message)
     }
 
-    @Test("leases end in entries that all members can carry out at once")
+    @Test("unconfirmed changes count towards the key limit of an expiry entry")
     func portions() {
         let member = Member.remembering()
         for lease in 1...4 as ClosedRange<Int64> {
@@ -535,7 +538,7 @@ struct LastWillTests {
         #expect(member.store.expiryBatchCount([1, 2, 3, 4], within: portions) == 2)
     }
 
-    @Test("who may not write a will's keys can neither end its lease nor cancel it")
+    @Test("revoking a lease or cancelling its will needs write permission for the will's keys")
     func rights() throws {
         let member = Member.remembering()
         member.grant(7, ttl: 60)
@@ -545,7 +548,7 @@ struct LastWillTests {
         member.addUser("bob", (.readWrite, "b", "c"))
         let change = leaseTransaction(7, txnRequest(then: [.put(putRequest("a", "1"))]))
         #expect(member.apply(.provisional, change, by: "bob").error == .permissionDenied)
-        // Nor may anybody hang a change on somebody else's lease.
+        // A user also cannot attach a confirmed commit to a lease that holds another user's keys.
         let put = encoded(putRequest("a", "0", lease: 8).encode)
         #expect(member.apply(.put, put, by: "alice").error == nil)
         let own = leaseTransaction(8, txnRequest(then: [.put(putRequest("b", "1"))]))
@@ -560,7 +563,7 @@ struct LastWillTests {
     }
 }
 
-@Suite("Memory in snapshots")
+@Suite("Change history and last wills in snapshots")
 struct MemorySnapshotTests {
     private func furnished() -> Member {
         let member = Member.remembering()
@@ -580,7 +583,9 @@ struct MemorySnapshotTests {
         return member
     }
 
-    @Test("a decoded store remembers the same, and goes on like it", arguments: [1, 17, 100_000])
+    @Test(
+        "a decoded store has the same history and wills, and behaves the same",
+        arguments: [1, 17, 100_000])
     func roundTrip(pieces: Int) throws {
         let member = furnished()
         let copy = Member(try decodeSnapshot(member.snapshot(), pieces: pieces))
@@ -599,7 +604,7 @@ struct MemorySnapshotTests {
         #expect(hasRules)
     }
 
-    @Test("a value of every will has a place in some block", arguments: [1, 100, 1 << 20])
+    @Test("last wills round-trip with any block size", arguments: [1, 100, 1 << 20])
     func blocks(blockBytes: Int) throws {
         let member = furnished()
         var encoder = SnapshotEncoder(member.store.takeView(), blockBytes: blockBytes)
@@ -611,7 +616,7 @@ struct MemorySnapshotTests {
         #expect(copy.memory.wills.ended == member.store.memory.wills.ended)
     }
 
-    @Test("damaged bytes are refused", arguments: 1...4 as ClosedRange<UInt64>)
+    @Test("a snapshot with a flipped bit is rejected", arguments: 1...4 as ClosedRange<UInt64>)
     func damage(seed: UInt64) {
         var random = Seeded(seed: seed)
         let bytes = furnished().snapshot()
@@ -623,10 +628,10 @@ struct MemorySnapshotTests {
     }
 }
 
-@Suite("Rules for values at the map")
+@Suite("Validation rule revisions in apply")
 struct RuleRevisionTests {
     @Test(
-        "from version 6 on, the rules of shorter prefixes count, because a longer one may be exact",
+        "from cluster version 6, a changed rule of a shorter prefix also rejects a put",
         arguments: [UInt32(5), 6])
     func shorterPrefix(version: UInt32) {
         let member = Member()
@@ -642,7 +647,7 @@ struct RuleRevisionTests {
         #expect(member.store.storedRules().allowsExtendedRules == (version == 6))
     }
 
-    @Test("a value that its rule hasn't seen is refused, and no other")
+    @Test("a put is rejected only if its key's rule is newer than the rules it was checked against")
     func fence() throws {
         let member = Member.remembering()
         member.put("martlet/rules/p/", "{}")
@@ -667,7 +672,8 @@ struct RuleRevisionTests {
         #expect(put("p/a", checked: member.store.revision) == nil)
         member.put("martlet/rules/p/a", "json")
         let known = member.store.revision
-        // Now the shorter prefix's rule counts, which the value wasn't checked with.
+        // After this deletion the shorter prefix's rule applies, which the value was not checked
+        // against.
         member.delete("martlet/rules/p/a")
         #expect(put("p/a", checked: known)?.code == .aborted)
         let rules = member.store.storedRules()

@@ -2,7 +2,7 @@ import EtcdWire
 
 @testable import KVCore
 
-/// The slowest correct store: a list of everything that ever happened.
+/// A simple reference model of the store: a list of all changes.
 struct Model {
     struct Change: Equatable {
         var kv: KV
@@ -18,7 +18,7 @@ struct Model {
 
     func keys() -> [String] { Set(changes.map(\.kv.key)).sorted() }
 
-    /// The live version of a key at a revision, by looking at everything.
+    /// Returns the live version of a key at a revision, by scanning all changes.
     func value(_ key: String, at target: Int64) -> KV? {
         guard let last = changes.last(where: { $0.kv.key == key && $0.kv.mod <= target }),
             !last.isDeletion
@@ -173,7 +173,7 @@ struct Model {
 
     // MARK: Transactions
 
-    /// What one operation answered, printed.
+    /// Applies a transaction, and returns its response as text.
     mutating func txn(_ request: TxnRequest) -> Result<String, EtcdError> {
         var path: [Bool] = []
         decide(request, &path)

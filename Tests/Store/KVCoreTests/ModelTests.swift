@@ -9,7 +9,7 @@ private struct ModelRun {
     var generator: Seeded
     var member = Member()
     var model = Model()
-    /// Views with the answers they must keep giving.
+    /// Views, each with a copy of the model that it must keep matching.
     var views: [(view: StoreView, model: Model)] = []
 
     init(seed: UInt64) {
@@ -108,7 +108,7 @@ private struct ModelRun {
         case 52..<70: try checkTxn()
         case 70..<74:
             let target = Int64(generator.below(Int(model.revision) + 2))
-            // Mostly small steps, or the past would always be empty.
+            // Mostly compact in small steps, or there would never be past revisions to read.
             let bounded = generator.chance(80) ? min(target, model.compacted + 5) : target
             #expect(member.compact(bounded).error == model.compact(bounded))
         case 74..<80:
@@ -178,7 +178,7 @@ private struct ModelRun {
         }
     }
 
-    /// Goes on with a copy of the store that went through a snapshot.
+    /// Checks a snapshot round trip, and sometimes continues with the decoded store.
     mutating func roundTrip() throws {
         let bytes = member.snapshot()
         let copy = Member(try decodeSnapshot(bytes, pieces: 1 + generator.below(5000)))
@@ -197,9 +197,9 @@ private struct ModelRun {
 }
 
 extension ModelRun {
-    /// The store's history replays exactly what the model recorded since the compaction.
+    /// Checks that the store's history has exactly the model's changes since the compaction.
     func checkHistory() {
-        // A store's own snapshot that can't be read back ends the run, as it should.
+        // Failing to decode the store's own snapshot should end the test run.
         let store = Member(try! decodeSnapshot(member.snapshot()))
         for (store, isTrimmed) in [(member, false), (store, true)] {
             let first = store.store.history.firstNumber(atOrAfter: model.compacted)
@@ -212,10 +212,10 @@ extension ModelRun {
     }
 }
 
-@Suite("The store against a list of everything that ever happened")
+@Suite("The store compared with a reference model")
 struct ModelTests {
     @Test(
-        "random operations give the same answers, also through views and snapshots",
+        "random operations give the model's results, also through views and snapshots",
         arguments: 0..<24)
     func randomOperations(seed: Int) throws {
         var run = ModelRun(seed: UInt64(seed))
@@ -223,7 +223,7 @@ struct ModelTests {
         run.checkHistory()
     }
 
-    @Test("the comparison notices a store that lost one change")
+    @Test("the comparison detects a store that lost one change")
     func canary() {
         var run = ModelRun(seed: 1)
         _ = run.model.put(putRequest("k1", "v"))

@@ -28,7 +28,7 @@ extension Member {
 
 @Suite("Purging the change history")
 struct PurgeTests {
-    @Test("removes a value from its own record, from its successor and from a rollout's records")
+    @Test("a purge removes a value from its record, the next record and a rollout's records")
     func everywhere() throws {
         let member = Member.purging()
         member.put("db", "hunter2")
@@ -59,7 +59,7 @@ struct PurgeTests {
         #expect(try member.store.changePage(ChangesRequest(), by: nil).items.count == 3)
     }
 
-    @Test("a purged key that is created again does not claim that it never existed")
+    @Test("a purged key that is created again is not recorded as never having existed")
     func deleted() throws {
         let member = Member.purging()
         member.put("db", "hunter2", because: "")
@@ -70,7 +70,7 @@ struct PurgeTests {
         #expect(try member.kept("db").map(\.previousRevision) == [3])
     }
 
-    @Test("is rejected while a revert could restore an old value")
+    @Test("a purge is rejected while a revert could restore an old value")
     func pendingConfirmation() {
         let member = Member.purging()
         member.put("db", "hunter2", because: "")
@@ -84,7 +84,7 @@ struct PurgeTests {
         #expect(!member.retains("hunter2"))
     }
 
-    @Test("needs cluster version 6, a key and the root role")
+    @Test("a purge needs cluster version 6, a key and the root role")
     func rejected() throws {
         #expect(Member.remembering().ask(.purge, purgeRequest("db")).error == .notCapable)
         let member = Member.purging()

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Ranges")
 struct RangeTests {
-    /// a..e with values that sort the other way round, each put at its own revision 2..6.
+    /// Returns a member with the keys a to e at revisions 2 to 6, whose values sort in reverse.
     private func letters() -> Member {
         let member = Member()
         for (index, key) in ["a", "b", "c", "d", "e"].enumerated() {
@@ -19,7 +19,7 @@ struct RangeTests {
         try member.range(request).map(\.key).joined()
     }
 
-    @Test("no range end is one key, \\0 every key from there, both \\0 all keys")
+    @Test("an empty range end selects one key, and \\0 all keys from the start key on")
     func bounds() throws {
         let member = letters()
         #expect(try keys(member, rangeRequest("b")) == "b")
@@ -30,7 +30,7 @@ struct RangeTests {
         #expect(try keys(member, rangeRequest("d", end: "d")) == "")
     }
 
-    @Test("one key as it is now is answered in one piece, as ranges are")
+    @Test("the fast path for one key encodes the same response as the general path")
     func point() throws {
         let member = letters()
         member.put("b", "2", lease: 0)
@@ -72,7 +72,7 @@ struct RangeTests {
         }
     }
 
-    @Test("count ignores limit and revision filters, more tells that the limit cut something")
+    @Test("count ignores the limit and revision filters, and more reports a truncated result")
     func countAndMore() throws {
         let member = letters()
         var request = rangeRequest("a", end: "\0", limit: 2)
@@ -91,7 +91,7 @@ struct RangeTests {
         #expect(answer.versions.isEmpty && answer.count == 5 && !answer.more)
     }
 
-    @Test("without an order a target other than the key sorts what limit + 1 let through")
+    @Test("without a sort order, a sort target applies only to the first limit + 1 keys")
     func limitBeforeImplicitSort() throws {
         let member = letters()
         // Values 9, 8, 7 are fetched, sorted to c b a, then cut.
@@ -104,7 +104,7 @@ struct RangeTests {
                 == "ed")
     }
 
-    @Test("every target sorts both ways")
+    @Test("every sort target gives the expected order")
     func sorting() throws {
         let member = letters()
         member.put("a", "0")
@@ -119,25 +119,26 @@ struct RangeTests {
         }
         #expect(
             try keys(member, rangeRequest("\0", end: "\0", order: .descend, target: .version))
-                == "abcde", "equals stay in key order")
+                == "abcde", "ties stay in key order")
         #expect(
             try keys(member, rangeRequest("\0", end: "\0", order: .descend, target: .key))
                 == "edcba")
     }
 
-    @Test("a revision above the present is refused, so is one below the compaction")
+    @Test("future and compacted revisions are rejected")
     func revisions() throws {
         let member = letters()
         #expect(throws: EtcdError.futureRevision) { try member.get("a", revision: 7) }
         #expect(try member.get("e", revision: 6)?.value == "5")
         #expect(try member.get("e", revision: 5) == nil)
-        #expect(try member.get("a", revision: -3)?.value == "9", "below 0 is the newest")
+        #expect(
+            try member.get("a", revision: -3)?.value == "9", "a negative revision is the newest")
         member.compact(4)
         #expect(throws: EtcdError.compacted) { try member.get("a", revision: 3) }
         #expect(try member.get("a", revision: 4)?.value == "9")
     }
 
-    @Test("an empty key and unknown sort options are refused")
+    @Test("an empty key and unknown sort options are rejected")
     func invalid() {
         let member = letters()
         #expect(throws: EtcdError.emptyKey) { try member.range(rangeRequest("", end: "b")) }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVCore
 
-/// The fields of a message as `number:value`, nested ones in brackets where `schema` says so.
+/// Formats the fields of a message as `number:value`, with nested messages in brackets.
 private func fields(_ bytes: ArraySlice<UInt8>, _ nested: Set<UInt32> = [1, 2, 3, 4]) -> String {
     var reader = WireReader(bytes)
     var parts: [String] = []
@@ -39,7 +39,7 @@ struct ResponseTests {
         return fields(bytes[...])
     }
 
-    @Test("a put answers with the revision after it and, if asked, the key-value before")
+    @Test("a put's response has the new revision and, if requested, the previous key-value")
     func put() {
         let member = Member()
         #expect(encode(member.put("key", "value")) == "1[1:11 2:12 3:2 4:13]")
@@ -48,7 +48,7 @@ struct ResponseTests {
                 == "1[1:11 2:12 3:3 4:13] 2[1:key 2:2 3:2 4:1 5:value]")
     }
 
-    @Test("a deletion answers with count and what was deleted")
+    @Test("a deletion's response has the count and the deleted key-values")
     func deleteRange() {
         let member = Member()
         member.put("a", "x")
@@ -58,7 +58,7 @@ struct ResponseTests {
                 == "1[1:11 2:12 3:4 4:13] 2:2 3[1:a 2:2 3:2 4:1 5:x] 3[1:b 2:3 3:3 4:1 5:y]")
     }
 
-    @Test("a transaction answers per operation; inner headers carry the revision alone")
+    @Test("a transaction has one response per operation, whose header has only the revision")
     func txn() {
         let member = Member()
         let inner = txnRequest(else: [])
@@ -74,7 +74,7 @@ struct ResponseTests {
                 + "3[1[1[3:2] 2[1:a 2:2 3:2 4:1 5:x] 4:1]] 3[3[1[3:2]]] 3[4[1[] 2:1]]")
     }
 
-    @Test("a range answers key-values, more and count; keys only leaves values out")
+    @Test("a range's response has key-values, more and count, and keys-only omits the values")
     func range() throws {
         let member = Member()
         member.put("a", "x")
@@ -88,7 +88,7 @@ struct ResponseTests {
         #expect(bytes.count <= answer.encodedSizeBound)
     }
 
-    @Test("grants, revocations and compactions answer, failures and internal entries don't")
+    @Test("grants, revocations and compactions have a response; failures and no-ops have none")
     func others() {
         let member = Member()
         #expect(encode(member.grant(9, ttl: 5)) == "1[1:11 2:12 3:1 4:13] 2:9 3:5")

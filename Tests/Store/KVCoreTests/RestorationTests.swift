@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("A restored store")
+@Suite("Restoring a store")
 struct RestorationTests {
     private static let bumps: [UInt64] = [0, 1, 1_000_000_000]
     private static let members = MembershipRecord(
@@ -13,7 +13,7 @@ struct RestorationTests {
             .init(id: 5, peerURLs: ["http://b:1"], role: .staging),
         ], removedIDs: [])
 
-    /// A past of puts, deletions, leases and compactions.
+    /// Returns a member after random puts, deletions, leases and compactions.
     private func furnished(seed: UInt64) -> Member {
         var random = Seeded(seed: seed)
         let member = Member()
@@ -42,13 +42,14 @@ struct RestorationTests {
 
     private let everything = rangeRequest("\0", end: "\0")
 
-    /// A member that begins with what was written of a state.
+    /// Returns a member that starts from the snapshot of a restored state.
     private func begin(with state: RestoredState) throws -> Member {
         Member(try decodeSnapshot(encodeSnapshot(state.view)))
     }
 
     @Test(
-        "has the keys and leases, and no revision of its past", arguments: 0..<60 as Range<UInt64>,
+        "a restored store has the keys and leases, but no earlier revisions",
+        arguments: 0..<60 as Range<UInt64>,
         bumps)
     func restored(seed: UInt64, bump: UInt64) throws {
         let member = furnished(seed: seed)
@@ -71,7 +72,7 @@ struct RestorationTests {
             }
         }
         #expect(try restored.range(rangeRequest("\0", end: "\0", revision: revision)) == keys)
-        // It goes on.
+        // The restored store accepts further changes.
         restored.put("k1", "new")
         restored.compact(revision + 1)
         restored.trim()
@@ -79,7 +80,9 @@ struct RestorationTests {
         #expect(restored.store.keyCount == Set(keys.map(\.key)).union(["k1"]).count)
     }
 
-    @Test("comes to the same from changes one by one", arguments: 0..<60 as Range<UInt64>, bumps)
+    @Test(
+        "importing the changes one by one gives the same keys", arguments: 0..<60 as Range<UInt64>,
+        bumps)
     func imported(seed: UInt64, bump: UInt64) throws {
         let member = furnished(seed: seed)
         var store = StoreImport()
@@ -106,7 +109,7 @@ struct RestorationTests {
                 == member.store.revision + Int64(bump))
     }
 
-    @Test("keeps the keys of one transaction without a bump, and rejects a bump that overflows")
+    @Test("an import without a bump keeps a transaction's keys, and an overflowing bump fails")
     func bumpLimits() throws {
         var store = StoreImport()
         for key in ["a", "b", "c"] {
@@ -123,7 +126,7 @@ struct RestorationTests {
         }
     }
 
-    @Test("lets keys stay whose lease doesn't exist, without it")
+    @Test("an imported key whose lease does not exist is kept without a lease")
     func strays() throws {
         var store = StoreImport()
         try store.put(pair(create: 2, mod: 2, version: 1, lease: 3))
@@ -132,7 +135,7 @@ struct RestorationTests {
         #expect(try begin(with: state).get("key")?.lease == 0)
     }
 
-    @Test("is made of nothing that contradicts itself")
+    @Test("an import rejects inconsistent revisions, empty keys and invalid leases")
     func refused() {
         for (create, mod, version) in [
             (1, 1, 1), (3, 2, 1), (2, 3, 1), (2, 2, 2), (2, 3, 3), (2, 3, 0), (2, 1 << 62 + 1, 2),
@@ -163,7 +166,7 @@ struct RestorationTests {
 }
 
 extension Member {
-    /// The store, for good.
+    /// Moves the store out of the member.
     fileprivate func takeStore() -> Store {
         var store = Store()
         swap(&store, &self.store)

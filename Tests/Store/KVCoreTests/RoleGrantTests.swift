@@ -4,9 +4,11 @@ import Testing
 
 @testable import KVCore
 
-@Suite("Granting permissions one by one")
+@Suite("Granting permissions")
 struct RoleGrantTests {
-    @Test("gives the role that building it at once gives", arguments: 1...20 as ClosedRange<UInt64>)
+    @Test(
+        "granting permissions one by one equals building the role at once",
+        arguments: 1...20 as ClosedRange<UInt64>)
     func incremental(seed: UInt64) {
         var random = Seeded(seed: seed)
         var role = AuthState.Role(name: [1])

@@ -11,7 +11,7 @@ struct RollingHashTests {
     }
 
     @Test(
-        "its values are part of formats: who changes them raises their versions",
+        "hash values are stable, because stored and wire formats depend on them",
         arguments: [
             (0, 0xe74c3f8c7e8268ef), (7, 0xa5578ed3020544ee), (63, 0x09652c89db4d8063),
             (64, 0x696e604c82465dd8), (95, 0xbfc577d3cfedbcb9), (96, 0x303108cf91a4add2),
@@ -22,7 +22,7 @@ struct RollingHashTests {
     }
 
     @Test(
-        "each bit counts, each count, and each place of a word",
+        "the hash depends on every bit, on the length and on the order of words",
         arguments: [1, 8, 31, 63, 64, 65, 96, 127, 128, 300])
     func everythingCounts(count: Int) {
         let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 * 7 + $0 / 8 + 1) }

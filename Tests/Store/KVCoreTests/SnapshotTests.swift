@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVCore
 
-/// A store with a bit of everything: chains, deletions, leases, members, a compaction.
+/// Returns a member with version chains, deletions, leases, members and a compaction.
 private func furnished() -> Member {
     let member = Member()
     member.apply(
@@ -64,10 +64,10 @@ private func expectEqual(_ left: Member, _ right: Member) throws {
     }
 }
 
-@Suite("The snapshot body")
+@Suite("Snapshot content")
 struct SnapshotTests {
     @Test(
-        "a decoded store equals the encoded one, in any pieces, and goes on like it",
+        "a store decoded from pieces of any size equals the original, also after more changes",
         arguments: [1, 2, 3, 17, 100_000])
     func roundTrip(pieces: Int) throws {
         let member = furnished()
@@ -83,7 +83,7 @@ struct SnapshotTests {
         try expectEqual(member, copy)
     }
 
-    @Test("the fresh store's body is the one of the format page, byte for byte")
+    @Test("a new store's snapshot matches the documented format byte for byte")
     func golden() {
         let body = Member().snapshot()
         let blocks: [[UInt8]] = [
@@ -103,7 +103,7 @@ struct SnapshotTests {
         #expect(body == expected)
     }
 
-    @Test("the bytes don't depend on the sizes asked for, on trimming or on the tree's past")
+    @Test("the bytes do not depend on piece sizes, trimming or the tree's shape")
     func deterministic() throws {
         let member = furnished()
         let view = member.store.takeView()
@@ -120,7 +120,7 @@ struct SnapshotTests {
         try expectEqual(member, follower)
     }
 
-    @Test("a store of many blocks, with long chains across them, survives")
+    @Test("a store with many blocks and version chains that span them round-trips")
     func large() throws {
         let member = Member()
         for number in 0..<3_000 {
@@ -137,7 +137,7 @@ struct SnapshotTests {
         #expect(try copy.get("hot", revision: 3_001)?.version == 1_500)
     }
 
-    @Test("the encoder works on while the store changes")
+    @Test("the encoder's output is unaffected by concurrent changes to the store")
     func whileChanging() throws {
         let member = Member()
         for number in 0..<2_000 { member.put("k\(number)", String(repeating: "v", count: 200)) }
@@ -158,7 +158,7 @@ struct SnapshotTests {
         #expect(bytes == expected)
     }
 
-    @Test("any flipped byte is an error, wherever it is")
+    @Test("a flipped byte at any offset is an error")
     func flipped() throws {
         let bytes = furnished().snapshot()
         for index in bytes.indices {
@@ -170,7 +170,7 @@ struct SnapshotTests {
         }
     }
 
-    @Test("any truncation is incomplete, bytes behind the end are refused")
+    @Test("any truncation is reported as incomplete, and trailing bytes are rejected")
     func truncated() throws {
         let bytes = furnished().snapshot()
         for count in bytes.indices {
@@ -182,7 +182,7 @@ struct SnapshotTests {
         #expect(throws: SnapshotError.self) { _ = try decodeSnapshot(bytes + bytes) }
     }
 
-    /// Changes a byte and makes the hashes fit again, as no accident would.
+    /// Changes a byte and recomputes the block hashes, which accidental damage would not do.
     private func forge(_ bytes: [UInt8], at index: Int, to value: UInt8) -> [UInt8] {
         var forged = bytes
         forged[index] = value
@@ -203,7 +203,7 @@ struct SnapshotTests {
         return forged
     }
 
-    @Test("a forged body with fitting hashes is an error or a store that encodes to it")
+    @Test("forged content with valid hashes is rejected, or re-encodes to the same bytes")
     func forged() throws {
         let bytes = furnished().snapshot()
         var generator = Seeded(seed: 12)
@@ -223,10 +223,10 @@ struct SnapshotTests {
                 }
             }
         }
-        #expect(accepted > 100, "values are anybody's")
+        #expect(accepted > 100, "changes to values must be accepted")
     }
 
-    @Test("another format version is named", arguments: [1, 6] as [UInt8])
+    @Test("an unknown format version is reported with its number", arguments: [1, 6] as [UInt8])
     func otherVersion(version: UInt8) {
         let forged = forge(Member().snapshot(), at: 5, to: version)
         #expect(throws: SnapshotError.unknownFormatVersion(UInt32(version))) {

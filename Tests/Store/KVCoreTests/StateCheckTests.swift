@@ -2,7 +2,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("Comparisons of the members' states")
+@Suite("State hash comparison")
 struct StateCheckTests {
     private func conclusion(_ votes: [UInt64: UInt64], voters: [UInt64]) -> StateCheck.Conclusion {
         var check = StateCheck()
@@ -10,7 +10,7 @@ struct StateCheckTests {
         return check.conclusion(voters: voters)
     }
 
-    @Test("most voters are right; learners are judged, and don't judge")
+    @Test("the majority of voters decides, and learners are checked but have no vote")
     func conclusions() {
         #expect(conclusion([1: 7], voters: [1, 2, 3]) == .open)
         #expect(

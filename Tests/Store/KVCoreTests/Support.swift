@@ -6,7 +6,7 @@ extension String {
     var raw: ArraySlice<UInt8> { [UInt8](utf8)[...] }
 }
 
-/// A version by value, for comparing and printing.
+/// A copy of a key version, for comparing and printing.
 struct KV: Equatable, CustomStringConvertible {
     var key: String
     var value: String
@@ -94,14 +94,14 @@ func txnRequest(
     return request
 }
 
-/// A store with the bookkeeping around it that a member would do.
+/// A store with the bookkeeping that a member does around it.
 final class Member {
     var store: Store
     var index: UInt64 = 0
     var term: UInt64 = 1
     /// Every change since the start.
     var changes: [KeyVersion] = []
-    /// The entries applied, for feeding another member.
+    /// The applied entries, for replay on another member.
     var log: [[UInt8]] = []
 
     init(limits: StoreLimits = StoreLimits()) {
@@ -125,12 +125,15 @@ final class Member {
     func apply(_ entry: [UInt8]) -> ApplyResult {
         index += 1
         log.append(entry)
-        guard let envelope = try? Envelope(decoding: entry) else { fatalError("own entry") }
+        guard let envelope = try? Envelope(decoding: entry) else {
+            fatalError("cannot decode the test's entry")
+        }
         let first = store.history.end
         defer {
             changes += (first..<store.history.end).map { KeyVersion(store.history[$0].version) }
         }
-        // Every other entry with a range or a lease goes through a fork, as large ones do in a member.
+        // Apply every second entry with a range or a lease through a fork, as a member does for
+        // large ones.
         let limit = index % 2 == 0 ? 0 : Int.max
         if let result = store.apply(envelope, index: index, term: term, .unbounded, keyLimit: limit)
         {

@@ -5,7 +5,9 @@ import Testing
 
 @Suite("Tokens and auth disable")
 struct TokenRevocationTests {
-    @Test("from cluster version 7 on, older tokens are invalid", arguments: [6, 7] as [UInt32])
+    @Test(
+        "from cluster version 7, auth disable invalidates older tokens",
+        arguments: [6, 7] as [UInt32])
     func disabling(version: UInt32) {
         let member = Member()
         member.apply(.clusterVersion, ClusterRules(version: version, quotaBytes: 1 << 30).encode())
@@ -19,6 +21,6 @@ struct TokenRevocationTests {
         }
         #expect(put(provenAt: before) == (version == 7 ? .invalidAuthToken : nil))
         #expect(put(provenAt: member.store.auth.revision) == nil)
-        #expect(put(provenAt: .max) == nil, "a certificate is no token")
+        #expect(put(provenAt: .max) == nil, "a client certificate stays valid")
     }
 }

@@ -28,7 +28,7 @@ private func validate(_ request: TxnRequest, _ limit: Int = 128) -> EtcdError? {
 
 @Suite("Transactions")
 struct TransactionTests {
-    @Test("a missing key compares as 0, and no value compare holds for it")
+    @Test("a missing key compares as 0, and every value comparison with it is false")
     func missingKey() {
         let member = Member()
         func holds(_ compare: Compare) -> Bool? { member.txn(txnRequest([compare])).txn?.succeeded }
@@ -42,7 +42,7 @@ struct TransactionTests {
         #expect(holds(compare("x", .version, .greater, .value([]))) == false)
     }
 
-    @Test("a range compare holds if it holds for every key of the range")
+    @Test("a range comparison holds if it holds for every key of the range")
     func rangeCompare() {
         let member = Member()
         member.put("a", "1")
@@ -54,7 +54,7 @@ struct TransactionTests {
         #expect(holds(compare("c", .version, .equal, .version(0), end: "\0")) == true)
     }
 
-    @Test("compares of nested transactions see the state before the transaction")
+    @Test("comparisons of nested transactions see the state before the transaction")
     func nestedCompares() throws {
         let member = Member()
         let inner = txnRequest(
@@ -66,7 +66,7 @@ struct TransactionTests {
         #expect(result.revision == 2, "one revision for the whole transaction")
     }
 
-    @Test("a range sees the writes before it, in the order of the operations")
+    @Test("a range in a transaction sees the writes of earlier operations")
     func readYourWrites() {
         let member = Member()
         member.put("a", "old")
@@ -82,7 +82,7 @@ struct TransactionTests {
         #expect(member.changes.map(\.storage.subRevision) == [0, 0, 1])
     }
 
-    @Test("a transaction that changes nothing doesn't advance the revision")
+    @Test("a transaction that changes nothing does not advance the revision")
     func readOnly() throws {
         let member = Member()
         member.put("a")
@@ -95,7 +95,7 @@ struct TransactionTests {
         #expect(direct.responses.first?.range?.count == 1)
     }
 
-    @Test("a failed check of any operation that would run leaves everything as it was")
+    @Test("a transaction changes nothing if any operation of the chosen branch fails its check")
     func atomicFailure() {
         let member = Member()
         member.put("a")
@@ -123,7 +123,7 @@ struct TransactionTests {
         #expect(member.txn(txnRequest(then: [put("b"), .range(past)])).error == .compacted)
         #expect(
             member.txn(txnRequest(then: [put("b")], else: [.range(past)])).error == nil,
-            "what doesn't run isn't checked")
+            "the branch that does not run is not checked")
     }
 
     @Test("checks on puts use the state before the transaction")
@@ -135,7 +135,7 @@ struct TransactionTests {
             member.txn(txnRequest(then: [delete("b"), .put(ignoring)])).error == .keyNotFound)
     }
 
-    @Test("at most so many operations in a list, and a nested list has what its parent leaves")
+    @Test("the operation limit applies to each list, and a nested list gets the parent's remainder")
     func operationLimit() {
         let four = (0..<4).map { put("\($0)") }
         #expect(validate(txnRequest(then: four), 4) == nil)
@@ -149,7 +149,7 @@ struct TransactionTests {
                 == .tooManyOperations)
     }
 
-    @Test("empty keys and empty operations are refused before anything else is looked at")
+    @Test("empty keys and empty operations are rejected by request validation")
     func emptyKeys() {
         #expect(validate(txnRequest([compare("", .version, .equal, .none)])) == .emptyKey)
         #expect(validate(txnRequest(then: [put("")])) == .emptyKey)
@@ -159,7 +159,7 @@ struct TransactionTests {
         #expect(validate(txnRequest(then: [nested(else: [.empty])])) == .keyNotFound)
     }
 
-    @Test("a key is put once, and not inside a deleted range, where both would run")
+    @Test("a branch cannot put a key twice, or both put and delete it")
     func duplicateKeys() {
         let refused: [[RequestOperation]] = [
             [put("a"), put("a")],

@@ -5,7 +5,7 @@ import Testing
 @testable import KVCore
 
 extension Member {
-    /// Makes a change of users and roles, as root or before users count.
+    /// Applies a change to users or roles, by default as root.
     @discardableResult
     func change(_ change: AuthChange, by user: String = "root") -> EtcdError? {
         let entry = AuthEntry(
@@ -18,7 +18,7 @@ extension Member {
         return apply(.auth, entry.encode(), by: user).error
     }
 
-    /// Applies an entry that a user's call made.
+    /// Applies the entry for a user's request.
     func apply(
         _ kind: EntryKind, _ body: [UInt8], by user: String, provenAt: UInt64? = nil
     ) -> ApplyResult {
@@ -32,14 +32,14 @@ extension Member {
         Principal(name: [UInt8](user.utf8), provenAt: store.auth.revision)
     }
 
-    /// Turns users on, with root.
+    /// Adds the root user and enables authentication.
     func enableUsers() {
         #expect(change(.addUser(AuthState.root, passwordHash: [1])) == nil)
         #expect(change(.grantRole(AuthState.root, user: AuthState.root)) == nil)
         #expect(change(.enable) == nil)
     }
 
-    /// A user with one role of the same name, which allows this.
+    /// Adds a user with one role of the same name that has these permissions.
     func addUser(_ name: String, _ permissions: (Permission.Access, String, String)...) {
         let bytes = [UInt8](name.utf8)
         #expect(change(.addUser(bytes, passwordHash: [1])) == nil)
@@ -73,9 +73,9 @@ private func bytes(_ txn: TxnRequest) -> [UInt8] {
 
 @Suite("Users and roles")
 struct UserTests {
-    // MARK: What may be changed
+    // MARK: Changing users and roles
 
-    @Test("each change does what etcd does with it, also where it is refused")
+    @Test("each change to users and roles succeeds or fails as in etcd")
     func changes() {
         let member = Member()
         let (alice, reader) = ([UInt8]("alice".utf8), [UInt8]("reader".utf8))
@@ -121,7 +121,7 @@ struct UserTests {
         #expect(member.change(.deleteUser(AuthState.root)) == nil)
     }
 
-    @Test("an entry's bytes are read as they were written, and no others are")
+    @Test("an auth entry round-trips, and truncated or extended ones are rejected")
     func coding() {
         let secret = Array(repeating: UInt8(9), count: AuthState.tokenSecretBytes)
         let permission = Permission(.readWrite, key: [1], rangeEnd: [0])
@@ -141,7 +141,7 @@ struct UserTests {
         }
     }
 
-    @Test("users and roles are part of a snapshot and of the state's hash")
+    @Test("users and roles are part of snapshots and of the state hash")
     func snapshot() throws {
         let member = Member()
         var hashes: Set<UInt64> = [member.store.stateHash]
@@ -160,9 +160,9 @@ struct UserTests {
         #expect(copy.change(.addRole([1]), by: "alice") == .permissionDenied)
     }
 
-    // MARK: Who may do what
+    // MARK: Authorization
 
-    @Test("once users count, an entry needs one, with the right to it")
+    @Test("with authentication enabled, a write needs a user with the matching permission")
     func writes() {
         let member = Member()
         member.enableUsers()
@@ -174,8 +174,8 @@ struct UserTests {
         #expect(put("b") == .permissionDenied)
         #expect(put("r") == .permissionDenied)
         #expect(put("w") == nil)
-        #expect(put("w", true) == .permissionDenied, "it shows what was there")
-        #expect(put("a1", by: "") == .invalidAuthToken, "a token that proves nothing")
+        #expect(put("w", true) == .permissionDenied, "prev_kv needs read permission")
+        #expect(put("a1", by: "") == .invalidAuthToken, "an invalid token")
         #expect(put("a1", by: "bob") == .invalidAuthToken)
         #expect(put("zzz", by: "root") == nil)
         let anonymous = member.apply(.put, bytes(putRequest("a", "v")), by: "", provenAt: 0)
@@ -193,7 +193,7 @@ struct UserTests {
         #expect(member.apply(.compact, compaction, by: "root").error == nil)
     }
 
-    @Test("a transaction needs the rights of all its branches, whichever runs")
+    @Test("a transaction needs the permissions for both branches, whichever runs")
     func transactions() {
         let member = Member()
         member.enableUsers()
@@ -220,7 +220,7 @@ struct UserTests {
         }
     }
 
-    @Test("whoever may not write a lease's keys may neither end it nor bind keys to it")
+    @Test("revoking a lease or attaching a key to it needs write permission for all its keys")
     func leases() {
         let member = Member()
         member.grant(1)
@@ -247,7 +247,7 @@ struct UserTests {
         #expect(member.store.lease(1) == nil && member.store.lease(2) != nil)
     }
 
-    @Test("a new password and a new user of the same name make void what was proven before")
+    @Test("changing a password or recreating a user invalidates earlier tokens")
     func proofs() {
         let member = Member()
         member.enableUsers()
@@ -257,7 +257,7 @@ struct UserTests {
             member.apply(.put, bytes(putRequest("a", "v")), by: "alice", provenAt: proven).error
         }
         member.addUser("bob")
-        #expect(put() == nil, "what others are given changes nothing")
+        #expect(put() == nil, "adding another user does not invalidate the token")
         let alice = [UInt8]("alice".utf8)
         #expect(member.change(.changePassword(alice, hash: [2])) == nil)
         #expect(put() == .invalidAuthToken)
@@ -267,7 +267,7 @@ struct UserTests {
         #expect(put() == .invalidAuthToken)
     }
 
-    @Test("what a member does by itself needs no user")
+    @Test("internal entries need no user")
     func ownEntries() {
         let member = Member()
         member.grant(1)
@@ -279,7 +279,7 @@ struct UserTests {
 
     // MARK: Ranges against a naive model
 
-    /// Keys of up to three letters out of two.
+    /// All keys of up to three bytes over an alphabet of two.
     private static let keys: [[UInt8]] = {
         var keys: [[UInt8]] = [[]]
         for _ in 0..<3 { keys += keys.flatMap { key in [1, 2].map { key + [$0] } } }
@@ -293,7 +293,7 @@ struct UserTests {
     }
 
     @Test(
-        "a range is allowed if each of its keys is, by whichever grant of whichever role",
+        "a range is allowed if each of its keys is granted by some role",
         arguments: 0..<200)
     func ranges(seed: Int) throws {
         var random = Seeded(seed: UInt64(seed))
@@ -323,7 +323,7 @@ struct UserTests {
             }
         }
         let granted = grants.values.flatMap(\.self)
-        // Dense enough that a gap between two grants has a key: one with a zero behind it.
+        // Add each key's successor, so that every gap between two grants contains a key.
         let all = Self.keys + Self.keys.map { $0 + [0] } + Self.keys.map { $0 + [3] } + [[3]]
         let rights = try #require(try member.store.rights(of: member.principal("alice")))
         for access in [Permission.Access.read, .write] {

@@ -3,9 +3,9 @@ import Testing
 
 @testable import KVCore
 
-@Suite("Watches: the past")
+@Suite("Watches: catching up")
 struct WatchHistoryTests {
-    @Test("a start in the past replays history, then goes on live without gap or repetition")
+    @Test("a watch from a past revision replays history, then continues without gap or repetition")
     func history() {
         let watching = Watching()
         for number in 1...3 { watching.put("a", "\(number)") }
@@ -18,7 +18,7 @@ struct WatchHistoryTests {
             watching.take() == ["1/0@5 created", "1/0@6 +a=2#3 +a=3#4 +a=4#6", "1/0@7 +a=5#7"])
     }
 
-    @Test("a start in the future is silent until then")
+    @Test("a watch from a future revision gets no events before it")
     func future() {
         let watching = Watching()
         watching.watch("a", start: 4)
@@ -27,7 +27,7 @@ struct WatchHistoryTests {
         #expect(watching.take() == ["1/0@1 created", "1/0@4 +a=3#4", "1/0@5 +a=4#5"])
     }
 
-    @Test("a start below the compaction is created, then cancelled; one exactly at it is served")
+    @Test("a watch below the compacted revision is canceled, and one exactly at it is served")
     func compacted() {
         let watching = Watching()
         for number in 1...4 { watching.put("a", "\(number)") }
@@ -43,7 +43,7 @@ struct WatchHistoryTests {
             ])
     }
 
-    @Test("a deletion at the compacted revision is still seen by a watch from there")
+    @Test("a watch from the compacted revision sees a deletion at that revision")
     func deletionAtCompaction() throws {
         let watching = Watching()
         watching.put("a")
@@ -62,7 +62,7 @@ struct WatchHistoryTests {
         #expect(restored.take().last == "1/0@4 -a#3 +b=v#4")
     }
 
-    @Test("a paused stream gets nothing, then everything it missed, then lives on")
+    @Test("a paused stream gets no events, and after resuming gets all missed and new ones")
     func paused() {
         let watching = Watching()
         watching.watch("a")
@@ -87,7 +87,7 @@ struct WatchHistoryTests {
             ])
     }
 
-    @Test("one revision gives a stream a bounded number of bytes at once, the rest by catching up")
+    @Test("a stream gets a bounded number of bytes per publication, and the rest by catching up")
     func boundedFanOut() {
         let watching = Watching()
         for _ in 0..<100 { watching.watch("a") }
@@ -100,7 +100,8 @@ struct WatchHistoryTests {
         #expect(watching.deliveries.contains { $0.stream == 2 })
         let isBehind = watching.hub.needsCatchUp
         #expect(isBehind)
-        // Paused now, the stream gets nothing more; resumed, everybody gets it once.
+        // While paused, the stream gets nothing more. After resuming, each watcher gets each event
+        // once.
         watching.hub.pause(stream: 1)
         watching.put("a", "short")
         watching.catchUp()
@@ -117,14 +118,14 @@ struct WatchHistoryTests {
         #expect(!isStillBehind)
     }
 
-    @Test("many revisions and many streams share a bound until their owner took what there was")
+    @Test("revisions and streams share one fan-out budget until the owner takes the deliveries")
     func boundedUntilTaken() {
         let watching = Watching()
         let value = String(repeating: "v", count: 1 << 19)
         for stream in 1...100 as ClosedRange<UInt64> { watching.watch("a", stream: stream) }
         _ = watching.take()
         func published() -> Int { watching.deliveries.count }
-        // Two revisions fill the share of each stream, 64 streams what all have together.
+        // Two revisions use up each stream's budget, and 64 such streams the total budget.
         watching.put("a", value)
         #expect(published() == 100)
         watching.put("a", value)
@@ -133,7 +134,7 @@ struct WatchHistoryTests {
         #expect(published() == 128)
         watching.catchUp()
         #expect(published() == 300)
-        // The next share is as large.
+        // Taking the deliveries renews the budgets.
         watching.hub.deliveriesTaken()
         watching.put("a", value)
         #expect(published() == 400)
@@ -144,7 +145,7 @@ struct WatchHistoryTests {
         }
     }
 
-    @Test("a watcher that compaction passes while paused is cancelled when its stream resumes")
+    @Test("a paused watcher that a compaction overtakes is canceled when its stream resumes")
     func compactedWhilePaused() {
         let watching = Watching()
         watching.watch("a")
@@ -182,7 +183,7 @@ struct WatchHistoryTests {
             for event in parts.dropFirst() {
                 let revision = Int64(event.split(separator: "#")[1])!
                 if seen.insert(revision).inserted {
-                    #expect(revisions[revision] == nil, "a revision came in two responses")
+                    #expect(revisions[revision] == nil, "a revision was split across two responses")
                 }
                 revisions[revision, default: []].append(String(event))
             }
@@ -192,7 +193,7 @@ struct WatchHistoryTests {
         #expect(revisions.values.reduce(0) { $0 + $1.count } == 99)
     }
 
-    @Test("a replaced store continues every watch where it was")
+    @Test("after the store is replaced, every watch resumes at its position")
     func replacedStore() throws {
         let watching = Watching()
         watching.watch("a")
@@ -214,7 +215,7 @@ struct WatchHistoryTests {
         #expect(watching.take() == ["1/0@7 canceled compact=7 '\(compactedText)'"])
     }
 
-    @Test("narrow watches far behind find their changes without the whole history")
+    @Test("a narrow watch that is far behind finds its changes without scanning the history")
     func narrow() {
         let watching = Watching()
         watching.member.put("a", "1")
@@ -238,13 +239,13 @@ struct WatchHistoryTests {
         #expect(watching.take() == ["1/2@20004 -a#20003"])
     }
 
-    @Test("a narrow watch gets on, however little others have left of the round")
+    @Test("a narrow watch makes progress even if others have nearly used up the round's budget")
     func leftovers() {
         let watching = Watching()
         for number in 0..<30_000 { watching.member.put("other/\(number % 5_000)") }
         watching.member.put("a", "1")
         watching.publish()
-        // The first takes nearly all that may be looked at, again and again.
+        // The first watch uses nearly all of the scan budget in every round.
         watching.watch("x", end: "\0", stream: 1, start: 14_000)
         watching.watch("a", stream: 2, start: 2)
         _ = watching.take()

@@ -63,7 +63,8 @@ struct WatchModelTests {
                     store: watching.member.store, maxBytes: generator.below(400),
                     into: &watching.deliveries)
             case 18:
-                // Mostly far behind, or every watcher that is ever behind would be lost.
+                // Compact far behind the current revision, or every lagging watcher would be
+                // canceled.
                 if generator.chance(20) {
                     let revision = Int(watching.member.store.revision)
                     watching.member.compact(Int64(generator.below(revision) / 2 + 1))
@@ -97,7 +98,7 @@ struct WatchModelTests {
         }
     }
 
-    @Test("finding the watchers of a key agrees with asking each of them", arguments: 0..<6)
+    @Test("the index finds the same watchers as a scan of all of them", arguments: 0..<6)
     func index(seed: Int) {
         var generator = Seeded(seed: UInt64(seed) &+ 7)
         var index = WatchIndex()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVCore
 
-@Suite("Large revisions reach watchers in steps")
+@Suite("Publishing large revisions in steps")
 struct WatchStepTests {
     private static let keys = (10..<30).map { "k\($0)" }
 
@@ -31,7 +31,7 @@ struct WatchStepTests {
         return watching
     }
 
-    @Test("a replay stops within a revision, and delivers it whole at the end")
+    @Test("a replay can stop within a revision, and delivers the revision whole at the end")
     func replay() {
         let watching = suspended()
         watching.put("k")
@@ -52,7 +52,8 @@ struct WatchStepTests {
         #expect(watching.take() == ["1/0@2 \(events(at: 2))"])
     }
 
-    @Test("a compaction past a suspended replay cancels the watch without a part of the revision")
+    @Test(
+        "a compaction past a suspended replay cancels the watch without sending a partial revision")
     func compacted() {
         let watching = suspended()
         watching.put("k")
@@ -78,7 +79,7 @@ struct WatchStepTests {
         #expect(watching.take() == ["2/0@3 \(events(at: 3))"])
     }
 
-    /// Six streams watch one key, and a put has been published for so many steps.
+    /// Returns a hub in which six streams watch one key, after `steps` steps of publishing a put.
     private func fannedOut(steps: Int) -> Watching {
         let watching = Watching { $0.visits = 2 }
         for stream in 1...6 as ClosedRange<UInt64> { watching.watch("k", stream: stream) }
@@ -106,7 +107,7 @@ struct WatchStepTests {
         #expect(watching.take() == ["4/0@2 +k=v#2"])
     }
 
-    @Test("progress waits for the end of a fan-out", arguments: 1...6)
+    @Test("a progress notification waits for the end of a fan-out", arguments: 1...6)
     func progressWaits(steps: Int) {
         let watching = fannedOut(steps: steps)
         watching.hub.progress(stream: 6, into: &watching.deliveries)
@@ -114,7 +115,7 @@ struct WatchStepTests {
         #expect(watching.take() == (1...6).map { "\($0)/0@2 +k=v#2" } + ["6/-1@2 progress"])
     }
 
-    @Test("a store that is replaced within a fan-out gives each event once", arguments: 1...6)
+    @Test("replacing the store during a fan-out delivers each event once", arguments: 1...6)
     func replacedInFanOut(steps: Int) throws {
         let watching = fannedOut(steps: steps)
         for value in ["w", "x"] {
@@ -132,7 +133,7 @@ struct WatchStepTests {
         }
     }
 
-    @Test("a round of progress reaches each remaining watcher once", arguments: 0..<8)
+    @Test("a progress round notifies each remaining watcher once", arguments: 0..<8)
     func progressRound(canceled: Int64) {
         let watching = Watching { $0.visits = 3 }
         for _ in 0..<8 { watching.watch("k", progressNotify: true) }
@@ -145,7 +146,7 @@ struct WatchStepTests {
         #expect(others.sorted() == (0..<8).filter { $0 != canceled }.map { "1/\($0)@1 progress" })
     }
 
-    @Test("watchers catch up once the share of events is used up")
+    @Test("watchers fall back to catching up once the event budget is used up")
     func matchLimit() {
         let watching = Watching { $0.fanOutEvents = 30 }
         for stream in 1...3 as ClosedRange<UInt64> { watching.watch("k", end: "l", stream: stream) }

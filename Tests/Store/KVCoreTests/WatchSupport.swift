@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVCore
 
-/// A member, its hub and everything the hub delivered, printed.
+/// A test fixture with a member, its watch hub and the hub's deliveries.
 final class Watching {
     let member = Member()
     var hub = WatchHub(revision: 1)
@@ -33,7 +33,7 @@ final class Watching {
         return hub.create(stream: stream, request, store: member.store, into: &deliveries)
     }
 
-    /// Publishes what was applied since the last time.
+    /// Publishes the changes applied since the last call.
     func publish() {
         publishFirstStep()
         finishSteps()
@@ -62,14 +62,14 @@ final class Watching {
         publish()
     }
 
-    /// What was delivered since the last call, one line per message.
+    /// Returns the deliveries since the last call, one line per message.
     func take() -> [String] {
         defer { deliveries = [] }
         return deliveries.map(describe)
     }
 }
 
-/// A delivery, read back from its encoded form: `stream/watch@revision what`.
+/// Decodes a delivery's encoded form and formats it as `stream/watch@revision content`.
 func describe(_ delivery: WatchDelivery) -> String {
     let header = ResponseHeader(clusterID: 1, memberID: 2, raftTerm: 3)
     let bytes = delivery.encode(header, headBytes: 100).bytes
@@ -129,5 +129,5 @@ private func describeEvent(_ bytes: ArraySlice<UInt8>) throws -> String {
     return text + keyValues.joined(separator: "<")
 }
 
-/// The reason given where a compaction ends a watch.
+/// The cancel reason of a watch whose revision was compacted.
 let compactedText = EtcdError.compacted.message

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Watches: requests")
 struct WatchRequestTests {
-    @Test("the server picks ids from 0 on, skipping those in use, per stream")
+    @Test("the server assigns watch IDs per stream from 0, skipping those in use")
     func ids() {
         let watching = Watching()
         #expect(watching.watch("a") == .created(watchID: 0))
@@ -16,7 +16,7 @@ struct WatchRequestTests {
             watching.take() == ["1/0@1 created", "1/1@1 created", "1/2@1 created", "2/0@1 created"])
     }
 
-    @Test("refused creates answer created and canceled with watch id -1 and a reason")
+    @Test("a rejected create request gets a created and canceled response with ID -1 and a reason")
     func refused() {
         let watching = Watching()
         watching.watch("a", id: 7)
@@ -35,7 +35,7 @@ struct WatchRequestTests {
         #expect(watching.hub.watcherCount == 1)
     }
 
-    @Test("cancelling answers once and frees the id; an unknown id is passed over")
+    @Test("a cancel request gets one response and frees the ID, and an unknown ID is ignored")
     func cancel() {
         let watching = Watching()
         watching.watch("a", id: 7)
@@ -47,7 +47,7 @@ struct WatchRequestTests {
         #expect(watching.watch("a", id: 7) == .created(watchID: 7))
     }
 
-    @Test("a closed stream gets nothing more, others do")
+    @Test("a closed stream gets no more events, while other streams do")
     func close() {
         let watching = Watching()
         watching.watch("a")
@@ -82,7 +82,7 @@ struct WatchRequestTests {
         #expect(watching.hub.watcherCount == 1)
     }
 
-    @Test("progress is answered when every watcher of the stream is synced, dropped otherwise")
+    @Test("a progress request gets a response only if every watcher of the stream is synced")
     func progress() {
         let watching = Watching()
         watching.hub.progress(stream: 1, into: &watching.deliveries)
@@ -116,7 +116,7 @@ struct WatchRequestTests {
         #expect(progress() == ["1/-1@3 progress", "1/0@3 progress"])
     }
 
-    @Test("progress notifications go to idle synced watches that asked for them")
+    @Test("progress notifications go to idle, synced watches that requested them")
     func progressNotify() {
         let watching = Watching()
         watching.watch("a", progressNotify: true)
@@ -141,7 +141,7 @@ struct WatchEventTests {
         #expect(watching.take().last == "1/0@2 +a=v#2")
     }
 
-    @Test("exact and range watches get their keys, puts and deletions, and no others")
+    @Test("key and range watches get the puts and deletions of their keys, and no others")
     func matching() {
         let watching = Watching()
         watching.watch("b")
@@ -160,7 +160,7 @@ struct WatchEventTests {
             ])
     }
 
-    @Test("all events of one revision come in one response, in the order of the transaction")
+    @Test("all events of one revision are in one response, in the order of the transaction")
     func oneRevision() {
         let watching = Watching()
         watching.watch("a", end: "z")
@@ -175,7 +175,7 @@ struct WatchEventTests {
         #expect(watching.take() == ["1/0@3 +c=1#3 -b#3 +a=2#3"])
     }
 
-    @Test("filters leave out puts or deletions; all filtered, nothing is sent")
+    @Test("filters omit puts or deletions, and nothing is sent if all events are filtered")
     func filters() {
         let watching = Watching()
         watching.watch("a", filters: .noPut)
@@ -187,7 +187,7 @@ struct WatchEventTests {
         #expect(watching.take() == ["1/1@2 +a=v#2", "1/0@3 -a#3"])
     }
 
-    @Test("prev_kv is the value before, absent at creation and where compaction took it")
+    @Test("prev_kv is the previous value, and is absent for a new key or a compacted value")
     func previous() {
         let watching = Watching()
         watching.watch("a", prevKV: true)
@@ -205,7 +205,7 @@ struct WatchEventTests {
         #expect(watching.take().last == "1/1@5 +a=2#3 -a#4<a=2#3 +a=3#5")
     }
 
-    @Test("events of one change are encoded once for all watches that want the same")
+    @Test("a change's event is encoded once for all watches with the same options")
     func sharedEncoding() {
         let watching = Watching()
         for _ in 0..<3 { watching.watch("a") }
@@ -218,7 +218,7 @@ struct WatchEventTests {
         #expect(addresses.count == 3 && Set(addresses).count == 1)
     }
 
-    @Test("with fragment a large revision is split, and all parts but the last say so")
+    @Test("with fragment set, a large revision is split and all parts but the last are marked")
     func fragments() {
         let watching = Watching { $0.fragmentBytes = 100 }
         watching.watch("a", end: "z", fragment: true)

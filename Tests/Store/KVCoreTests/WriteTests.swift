@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Puts and deletions")
 struct WriteTests {
-    @Test("a put creates at the next revision and counts versions until the deletion")
+    @Test("each put increments the key's version, which restarts at 1 after a deletion")
     func versions() throws {
         let member = Member()
         #expect(member.store.revision == 1)
@@ -24,7 +24,7 @@ struct WriteTests {
         #expect(try member.get("k", revision: 3)?.value == "2")
     }
 
-    @Test("deleting nothing doesn't advance the revision")
+    @Test("deleting a missing key does not advance the revision")
     func deleteNothing() {
         let member = Member()
         let result = member.delete("nothing")
@@ -32,7 +32,7 @@ struct WriteTests {
         #expect(result.revision == 1 && member.store.revision == 1)
     }
 
-    @Test("a deletion returns what it deleted, if asked, and is one revision")
+    @Test("a range deletion is one revision, and returns the deleted key-values if requested")
     func deleteRange() {
         let member = Member()
         for key in ["a", "b", "c"] { member.put(key, key) }
@@ -43,7 +43,7 @@ struct WriteTests {
         #expect(member.changes.suffix(2).map(\.modRevision) == [5, 5])
     }
 
-    @Test("ignore_value keeps the value, ignore_lease the lease; both need the key")
+    @Test("ignore_value keeps the value and ignore_lease the lease, and both need an existing key")
     func ignoreFlags() throws {
         let member = Member()
         member.grant(7)
@@ -63,7 +63,7 @@ struct WriteTests {
         #expect(member.store.revision == 4)
     }
 
-    @Test("puts over the quota are refused, deletions never, and compaction makes room")
+    @Test("the quota rejects puts but never deletions, and compaction frees space")
     func quota() {
         let perVersion = StoreLimits.versionOverheadBytes
         let member = Member(limits: StoreLimits(quotaBytes: 4 * (perVersion + 2)))
@@ -83,7 +83,7 @@ struct WriteTests {
         #expect(member.store.logicalBytes == perVersion + 2)
     }
 
-    @Test("an unreadable request fails and changes nothing but the applied index")
+    @Test("a malformed request fails and changes only the applied index")
     func malformed() {
         let member = Member()
         member.put("k")
@@ -108,7 +108,7 @@ struct WriteTests {
         #expect(throws: Never.self) { _ = try decodeSnapshot(member.snapshot()) }
     }
 
-    @Test("each kind of change moves the state hash, and order matters")
+    @Test("each kind of change alters the state hash, and order matters")
     func stateHash() {
         let member = Member()
         var seen: Set<UInt64> = [member.store.stateHash]

@@ -1,22 +1,22 @@
 import EtcdWire
 
-/// What a put did.
+/// The result of a put.
 public struct PutOutcome: Sendable {
-    /// The key-value as it was, if the request asked for it and there was one.
+    /// The previous key-value, if the request set `prev_kv` and the key existed.
     public let previous: KeyVersion?
-    /// The revision the response's own header carries inside a transaction.
+    /// The revision for this operation's nested header in a transaction's response.
     let revision: Int64
 }
 
-/// What a range read.
+/// The result of a range read.
 public struct RangeOutcome: Sendable {
-    /// The key-values, in the order asked for.
+    /// The key-values, in the requested order.
     public internal(set) var versions: [KeyVersion]
-    /// Whether `limit` cut something off.
+    /// Whether `limit` truncated the result.
     public internal(set) var more: Bool
     /// Keys in the range, regardless of `limit` and the revision filters.
     public let count: Int64
-    /// Whether values are left out of the response.
+    /// Whether the response omits values.
     public let keysOnly: Bool
     /// The store's revision when the range ran.
     public let revision: Int64
@@ -24,19 +24,19 @@ public struct RangeOutcome: Sendable {
     let visits: Int
 }
 
-/// What a deletion deleted.
+/// The result of a deletion.
 public struct DeleteRangeOutcome: Sendable {
-    /// Keys deleted.
+    /// The number of deleted keys.
     public let deleted: Int64
-    /// The deleted key-values, if the request asked for them.
+    /// The deleted key-values, if the request set `prev_kv`.
     public let previous: [KeyVersion]
-    /// The revision the response's own header carries inside a transaction.
+    /// The revision for this operation's nested header in a transaction's response.
     let revision: Int64
 }
 
-/// What a transaction did.
+/// The result of a transaction.
 public struct TxnOutcome: Sendable {
-    /// Whether every compare held.
+    /// Whether all comparisons were true.
     public let succeeded: Bool
     /// One outcome per operation of the branch taken.
     public let responses: [OperationOutcome]
@@ -44,7 +44,7 @@ public struct TxnOutcome: Sendable {
     let isLarge: Bool
 }
 
-/// What one operation of a transaction did.
+/// The result of one operation of a transaction.
 public enum OperationOutcome: Sendable {
     /// A range.
     case range(RangeOutcome)
@@ -54,13 +54,14 @@ public enum OperationOutcome: Sendable {
     case deleteRange(DeleteRangeOutcome)
     /// A range, or a deletion with `prev_kv`, whose key-values are read later.
     indirect case deferred(LargeRange)
-    /// A transaction inside the transaction.
+    /// A nested transaction.
     case txn(TxnOutcome)
 }
 
-/// What applying one entry did: all that its response needs, holding versions by reference.
+/// The result of applying one entry. It has everything that the response needs, and holds key
+/// versions by reference.
 public struct ApplyResult: Sendable {
-    /// What happened, by kind of entry.
+    /// The effect of an entry, by kind.
     public enum Outcome: Sendable {
         /// A no-op.
         case nothing
@@ -78,37 +79,37 @@ public struct ApplyResult: Sendable {
         case leaseGrant(LeaseInfo)
         /// A revoked lease.
         case leaseRevoke(id: Int64)
-        /// Remaining times were recorded for these leases; unknown ones were passed over.
+        /// The remaining TTLs of these leases were recorded; unknown leases were skipped.
         case leaseCheckpoint([LeaseInfo])
-        /// These leases expired; those already gone were passed over.
+        /// These leases expired; leases that no longer existed were skipped.
         case leaseExpiry(ids: [Int64])
-        /// An expiry proposed in another term: it had no effect.
+        /// The expiry was proposed in another term and had no effect.
         case leaseExpiryVoid
-        /// The members changed.
+        /// The membership changed.
         case configuration
         /// A member's attributes changed.
         case memberAttributes(id: UInt64)
-        /// A member told how it is; these alarms were raised or taken back for that.
+        /// A member report was recorded, and it raised or cleared these alarms.
         case memberReport([Alarm])
-        /// What all members go by changed.
+        /// The cluster version or the quota was set.
         case clusterVersion
-        /// This member's state is to be replaced.
+        /// This member must replace its state with a snapshot.
         case resync(member: UInt64)
-        /// These alarms were raised or taken back.
+        /// These alarms were raised or cleared.
         case alarms([Alarm])
-        /// What happens when this lease ends was decided.
+        /// The last will of this lease was set or removed.
         case will(lease: Int64)
-        /// Kept changes were too old.
+        /// Expired changes were removed from the change history.
         case forgotten
         /// This many retained values of a key were removed.
         case purged(count: Int)
-        /// Users or roles changed, or were asked to become what they are.
+        /// A user or role request succeeded, possibly without changing anything.
         case auth
         /// A check failed and nothing changed.
         case failure(EtcdError)
     }
 
-    /// What happened.
+    /// The entry's effect, or the error that rejected it.
     public let outcome: Outcome
     /// The store's revision after the entry, for the response's header.
     public let revision: Int64

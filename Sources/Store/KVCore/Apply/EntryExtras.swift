@@ -1,8 +1,9 @@
 import ByteCoding
 
-/// What an entry says of its change besides the request.
+/// The metadata that an entry carries in addition to its request.
 ///
-/// Layout, little-endian: tag u8, length u16, bytes, each; a reason comes first. Unknown tags are passed over.
+/// Each item is tag u8, length u16 (little-endian) and bytes. The reason comes first. Unknown tags
+/// are skipped.
 public struct EntryExtras: Equatable, Sendable {
     private enum Tag: UInt8 {
         case reason = 1
@@ -10,25 +11,27 @@ public struct EntryExtras: Equatable, Sendable {
         case checkedRules = 3
     }
 
-    /// Bytes of a reason, at most.
+    /// The maximum length of a reason, in bytes.
     public static let maximumReasonBytes = 256
 
-    /// Why the caller made the change, as they put it. It may be empty: that there is one tells that the
-    /// change is a person's, and is to be kept. Nil for a program's.
+    /// The client's reason for the change. Its presence, even if empty, marks a manual change,
+    /// which the change history retains. It is nil for an automatic change.
     public var reason: [UInt8]?
-    /// Where the caller was, for people to read.
+    /// The client's address, for display.
     public var address: [UInt8]
-    /// The newest of the rules for values that the request was checked with; 0 if there were none.
+    /// The revision of the newest validation rule that the request was checked against; 0 if there
+    /// were no rules.
     public var checkedRules: Int64
 
-    /// Extras of these parts.
+    /// Creates extras; omitted items are not encoded.
     public init(reason: [UInt8]? = nil, address: [UInt8] = [], checkedRules: Int64 = 0) {
         self.reason = reason
         self.address = address
         self.checkedRules = checkedRules
     }
 
-    /// The bytes behind an entry's user. Each part must be shorter than 65,536 bytes.
+    /// Returns the bytes that follow the user name in an entry. Each item must be shorter than
+    /// 65,536 bytes.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         func append(_ tag: Tag, _ part: [UInt8]) {
@@ -46,10 +49,10 @@ public struct EntryExtras: Equatable, Sendable {
         return bytes
     }
 
-    /// What extras with a reason begin with.
+    /// The first byte of extras that have a reason.
     static var reasonTag: UInt8 { Tag.reason.rawValue }
 
-    /// What can be understood of an entry's extras.
+    /// Decodes an entry's extras, ignoring unknown and malformed items.
     public init(decoding bytes: ArraySlice<UInt8>) {
         self.init()
         var rest = bytes

@@ -1,16 +1,18 @@
 import EtcdWire
 
-/// How many keys an entry may visit through ranges and leases, found without visiting them. Single
-/// keys are not counted: the size of a request limits those.
+/// Estimates of how many keys an entry visits through ranges and leases, computed without visiting
+/// them. Single keys are not counted, because the request size limits them.
 extension Store {
-    /// Whether an entry with this many keys is applied here and now.
+    /// Returns whether an entry with this many keys may be applied inline, and if so counts them as
+    /// visited.
     mutating func visits(_ keyCount: Int, within limit: Int) -> Bool {
         guard keyCount <= limit else { return false }
         visitedKeys &+= keyCount
         return true
     }
 
-    /// The estimate for a client's entry that is yet to be proposed; 0 if it cannot be decoded.
+    /// Estimates the key count of a client's entry before it is proposed; 0 if it cannot be
+    /// decoded.
     public func keyCount(ofEntry kind: EntryKind, _ body: ArraySlice<UInt8>) -> Int {
         switch kind {
         case .deleteRange:
@@ -32,7 +34,7 @@ extension Store {
         return KeyRange(key: key, rangeEnd: rangeEnd).withPositions { tree.reader.liveCount($0) }
     }
 
-    /// Of the comparisons, and of the deletions in both branches.
+    /// Counts the keys in a transaction's comparisons, and in the deletions of both branches.
     @inline(never)
     public func keyCount(of request: borrowing TxnRequest) -> Int {
         keyCount(of: request.compare) + keyCount(of: request.success)
@@ -55,7 +57,8 @@ extension Store {
         return count
     }
 
-    /// Also of the pending changes, if the transaction writes a range: each is compared with it.
+    /// Counts the keys of a confirmed commit. If it writes a range, this includes the unconfirmed
+    /// changes, because each is compared with that range.
     func keyCount(ofProvisional request: borrowing LeaseTransaction) -> Int {
         guard let transaction = request.transaction else { return 0 }
         let ranges: [KeyRange] = transaction.writtenRanges
@@ -63,7 +66,7 @@ extension Store {
         return keyCount(of: transaction) + compared * ranges.count
     }
 
-    /// Of the attached keys, and of the last wills.
+    /// Counts the keys that are attached to the leases or affected by their last wills.
     func keyCount(ofLeases ids: [Int64]) -> Int {
         ids.reduce(0) { count, id in
             let attached = leasedKeys.reader.liveCount(leads: id...id)
@@ -74,11 +77,12 @@ extension Store {
         }
     }
 
-    /// Assumed for the values that an entry replaces, beyond as much as it writes.
+    /// The assumed size of the values that an entry replaces, in addition to the size that it
+    /// writes.
     private static let replacedBytes: UInt64 = 64 << 10
 
-    /// Whether the change history is so full that keeping this entry would remove more than `limit`
-    /// old changes: even a small put can push out a large revision. This is an estimate.
+    /// Estimates whether recording this entry would evict more than `limit` old changes from a full
+    /// change history. Even a small put can evict a large revision.
     @inline(never)
     func displacesKeptChanges(moreThan limit: Int, _ entry: ArraySlice<UInt8>) -> Bool {
         let needed: UInt64 = memory.kept.byteCount + 2 * UInt64(entry.count) + Self.replacedBytes
@@ -87,7 +91,8 @@ extension Store {
             && memory.kept.hasMore(than: limit, inOldestBytes: needed - room)
     }
 
-    /// False for ordinary writes, which must stay inline however long the history remains full.
+    /// Returns whether the change history may record this entry. It is false for ordinary writes,
+    /// which must stay inline however long the history remains full.
     private func mayKeep(_ envelope: Envelope) -> Bool {
         func isKept(_ range: KeyRange) -> Bool {
             range.isSingle ? memory.keptPrefixes.entry(for: range.start) != nil : keepsPrograms

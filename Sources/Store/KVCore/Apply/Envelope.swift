@@ -1,9 +1,9 @@
 import ByteCoding
 
-/// What a log entry asks the replicated map to do. The raw values are the storage format: they are
-/// never renumbered.
+/// The operation that a log entry performs on the store. The raw values are part of the storage
+/// format and must never be renumbered.
 public enum EntryKind: UInt8, Sendable, CaseIterable {
-    /// Nothing: a new leader's first entry.
+    /// A no-op, the first entry of a new leader.
     case noop = 0
     /// A `PutRequest`.
     case put = 1
@@ -13,7 +13,7 @@ public enum EntryKind: UInt8, Sendable, CaseIterable {
     case txn = 3
     /// A `CompactionRequest`.
     case compact = 4
-    /// A `LeaseGrantRequest` whose id and TTL were settled before the proposal.
+    /// A `LeaseGrantRequest` whose ID and TTL were fixed before it was proposed.
     case leaseGrant = 5
     /// A `LeaseRevokeRequest`.
     case leaseRevoke = 6
@@ -27,32 +27,34 @@ public enum EntryKind: UInt8, Sendable, CaseIterable {
     case auth = 10
     /// A ``MemberAttributes``.
     case memberAttributes = 11
-    /// ``ClusterRules``, which all members follow from then on.
+    /// A ``ClusterRules`` record, which sets the cluster version and the quota.
     case clusterVersion = 12
     /// A ``MembershipRecord``.
     case configuration = 13
     /// A ``MemberReport``.
     case memberReport = 14
-    /// A `ProvisionalRequest`: a transaction whose changes are taken back when a lease ends.
+    /// A `ProvisionalRequest`: a confirmed commit, which is reverted if its lease expires or is
+    /// revoked before confirmation.
     case provisional = 15
-    /// A `WillRequest`: what happens when a lease ends, or that nothing does.
+    /// A `WillRequest`, which sets or removes the last will of a lease.
     case will = 16
-    /// A revision, little-endian: the kept changes up to it are too old.
+    /// Change history expiry. The body is a little-endian revision, up to which changes are
+    /// removed.
     case forget = 17
     /// A `PurgeRequest`: the retained changes of a key are removed. From cluster version 6.
     case purge = 18
 }
 
-/// Who proposed an entry: enough for that member to find the caller that waits for the answer.
+/// The proposer of an entry, which that member uses to find the client waiting for the response.
 public struct Origin: Equatable, Hashable, Sendable {
-    /// The member's id.
+    /// The ID of the proposing member.
     public var member: UInt64
     /// The incarnation of its process.
     public var boot: UInt64
     /// The request's number within that incarnation.
     public var sequence: UInt64
 
-    /// An origin of these three numbers.
+    /// Creates an origin.
     public init(member: UInt64, boot: UInt64, sequence: UInt64) {
         self.member = member
         self.boot = boot
@@ -60,20 +62,21 @@ public struct Origin: Equatable, Hashable, Sendable {
     }
 }
 
-/// Why bytes are not an entry envelope. A committed entry that fails so stops the member: it was
-/// written by a newer version or is damaged, and skipping it would let replicas diverge.
+/// An error in decoding an entry envelope. In a committed entry it stops the member: the entry is
+/// damaged or from a newer release, and skipping it would make replicas diverge.
 public enum EnvelopeError: Error, Equatable, Sendable {
-    /// Fewer bytes than the header, or than the user name it announces.
+    /// The entry is shorter than its header, or than the user name and extras that it declares.
     case truncated
-    /// A format version this program doesn't know.
+    /// The format version is unknown to this release.
     case unknownFormatVersion(UInt8)
-    /// A kind this program doesn't know.
+    /// The entry kind is unknown to this release.
     case unknownKind(UInt8)
-    /// Flags this program doesn't know.
+    /// The entry has flags that are unknown to this release.
     case unknownFlags(UInt16)
 }
 
-/// One log entry: who asked for what, followed by the request's own protobuf bytes.
+/// One log entry: a header with its kind, origin and user, followed by the request's original
+/// protobuf bytes.
 ///
 /// Layout, little-endian, in this order:
 ///
@@ -85,22 +88,22 @@ public enum EnvelopeError: Error, Equatable, Sendable {
 /// | 4 | 8 | origin member |
 /// | 12 | 8 | origin boot |
 /// | 20 | 8 | origin sequence |
-/// | 28 | 8 | revision of the users at which the user proved who they are |
+/// | 28 | 8 | auth revision at which the user authenticated |
 /// | 36 | 2 | length of the user name, n |
-/// | 38 | 8 | version 2: when the leader took it, in milliseconds since 1970 |
+/// | 38 | 8 | version 2: the leader's timestamp, in milliseconds since 1970 |
 /// | 46 | 2 | version 2: length of the extras, m |
 /// | 38 or 48 | n | user name, empty without authentication |
 /// | … | m | extras: {tag u8, length u16, bytes} each; unknown ones are kept and ignored |
 /// | … | rest | body |
 public struct Envelope: Sendable {
-    /// The layouts. Version 2 may be written once the cluster's rules are of version 2.
+    /// The envelope layouts. Version 2 may be written from cluster version 2.
     public enum FormatVersion: UInt8, Sendable {
-        /// That of commit `00d0c9c`.
+        /// The layout of release `00d0c9c`.
         case plain = 1
-        /// With a time and extras.
+        /// The layout that adds a timestamp and extras.
         case timed = 2
 
-        /// Bytes in front of the user name.
+        /// The size of the fixed header that precedes the user name.
         public var headerBytes: Int {
             switch self {
             case .plain: 38
@@ -112,20 +115,21 @@ public struct Envelope: Sendable {
     private static let timeOffset = 38
     private static let extrasLengthOffset = 46
 
-    /// Which layout the entry has.
+    /// The layout of the entry.
     public let formatVersion: FormatVersion
-    /// What the entry asks for.
+    /// The operation that the entry performs.
     public let kind: EntryKind
-    /// Reserved for meaning that an older program must not ignore; 0 so far.
+    /// Reserved for features that an older release must not ignore; currently 0.
     public let flags: UInt16
-    /// Who proposed it.
+    /// The member and request that proposed the entry.
     public let origin: Origin
-    /// The revision of `AuthState` at which the user proved who they are (``Principal/provenAt``).
+    /// The revision of `AuthState` at which the user authenticated.
     public let authRevision: UInt64
-    /// When the leader took it, in milliseconds since 1970; 0 in version 1. For people to read: no rule
-    /// depends on it.
+    /// The leader's timestamp, in milliseconds since 1970; 0 in version 1. It is informational:
+    /// correctness does not depend on it.
     public let time: UInt64
-    // One reference to the entry, not one for each part: every member reads two envelopes a put.
+    // Hold one reference to the entry instead of one per part, because every member decodes two
+    // envelopes per put.
     private let bytes: ArraySlice<UInt8>
     private let extrasStart: Int
     private let bodyStart: Int
@@ -135,30 +139,30 @@ public struct Envelope: Sendable {
         bytes[(bytes.startIndex + formatVersion.headerBytes)..<extrasStart]
     }
 
-    /// Whether a member made it on its own account, and no client waits for it.
+    /// Whether this is an internal entry, which a member proposed without a client request.
     public var isMembersOwn: Bool { origin.sequence == 0 }
 
-    /// What else the caller said of the change.
+    /// The encoded `EntryExtras`.
     public var extras: ArraySlice<UInt8> { bytes[extrasStart..<bodyStart] }
 
-    /// The entry itself. What seldom happens is handed this, and reads it anew: an envelope that anything else
-    /// is given is copied for each entry.
+    /// The encoded entry. Rare paths receive this and decode it again, because passing them the
+    /// envelope would copy it for every entry.
     var entry: ArraySlice<UInt8> { bytes }
 
-    /// Whether a person asked for it: it says why, be that empty.
+    /// Whether this is a manual change, which is marked by a reason, even an empty one.
     @inline(__always) var hasReason: Bool {
         extrasStart < bodyStart && bytes[extrasStart] == EntryExtras.reasonTag
     }
 
-    /// The request, as it came over the wire.
+    /// The request's original protobuf bytes.
     public var body: ArraySlice<UInt8> { bytes[bodyStart...] }
 
-    /// Reads an envelope out of an entry's bytes; its parts share their storage.
+    /// Decodes an entry. The envelope's parts share the storage of `bytes`.
     public init(decoding bytes: [UInt8]) throws(EnvelopeError) {
         try self.init(decoding: bytes[...])
     }
 
-    /// Reads an envelope out of an entry's bytes; its parts share their storage.
+    /// Decodes an entry. The envelope's parts share the storage of `bytes`.
     public init(decoding bytes: ArraySlice<UInt8>) throws(EnvelopeError) {
         guard bytes.count >= FormatVersion.plain.headerBytes else { throw .truncated }
         let start = bytes.startIndex
@@ -174,7 +178,7 @@ public struct Envelope: Sendable {
         let userBytes: Int
         let extrasBytes: Int
         (flags, origin, authRevision, userBytes, time, extrasBytes) = bytes.withUnsafeBytes { raw in
-            // All offsets lie within the header, whose length was checked.
+            // All offsets are within the header, whose length was checked.
             let origin = Origin(
                 member: raw.integer(at: 4), boot: raw.integer(at: 12), sequence: raw.integer(at: 20)
             )
@@ -193,28 +197,29 @@ public struct Envelope: Sendable {
         self.bytes = bytes
     }
 
-    /// An entry that was read before.
+    /// Decodes an entry that has been decoded successfully before.
     init(again entry: ArraySlice<UInt8>) {
         do throws(EnvelopeError) {
             try self.init(decoding: entry)
         } catch {
-            preconditionFailure("it could be read before: \(error)")
+            preconditionFailure("cannot decode an entry that was decoded before: \(error)")
         }
     }
 
-    /// The bytes of an entry, in one allocation of exactly their size.
+    /// Encodes an entry, in one allocation of exactly its size.
     ///
-    /// User name and extras must each be shorter than 65,536 bytes.
+    /// The user name and the extras must each be shorter than 65,536 bytes.
     ///
     /// - Parameters:
-    ///   - time: when the leader took it; nil makes an entry of version 1, which has no extras either.
+    ///   - time: The leader's timestamp. With nil, the entry has version 1, which has no extras.
     public static func encode(
         kind: EntryKind, origin: Origin, authRevision: UInt64 = 0, time: UInt64? = nil,
         user: ArraySlice<UInt8> = [], extras: ArraySlice<UInt8> = [], body: ArraySlice<UInt8>
     ) -> [UInt8] {
-        precondition(user.count <= Int(UInt16.max), "user names are limited when they are created")
+        precondition(user.count <= Int(UInt16.max), "the user name is too long for an envelope")
         precondition(
-            extras.count <= (time == nil ? 0 : Int(UInt16.max)), "extras are limited when they come"
+            extras.count <= (time == nil ? 0 : Int(UInt16.max)),
+            "the extras do not fit the envelope"
         )
         let version: FormatVersion = time == nil ? .plain : .timed
         let byteCount = version.headerBytes + user.count + extras.count + body.count
@@ -239,7 +244,7 @@ public struct Envelope: Sendable {
         return entry
     }
 
-    /// The bytes of an entry whose body is a whole array.
+    /// Encodes an entry whose body is an array.
     public static func encode(
         kind: EntryKind, origin: Origin, authRevision: UInt64 = 0, time: UInt64? = nil,
         user: ArraySlice<UInt8> = [], extras: ArraySlice<UInt8> = [], body: [UInt8]
@@ -249,7 +254,7 @@ public struct Envelope: Sendable {
             extras: extras, body: body[...])
     }
 
-    /// When an entry was taken; 0 if it doesn't say.
+    /// Returns the timestamp of an encoded entry, or 0 if it has none.
     public static func time(of entry: [UInt8]) -> UInt64 {
         guard entry.first == FormatVersion.timed.rawValue,
             entry.count >= FormatVersion.timed.headerBytes
@@ -257,7 +262,7 @@ public struct Envelope: Sendable {
         return entry.integer(at: timeOffset)
     }
 
-    /// Writes the time into an entry that another member made. One of version 1 has no place for it.
+    /// Sets the timestamp of an entry that another member encoded. Does nothing for version 1.
     public static func stamp(_ entry: inout [UInt8], time: UInt64) {
         guard entry.first == FormatVersion.timed.rawValue,
             entry.count >= FormatVersion.timed.headerBytes

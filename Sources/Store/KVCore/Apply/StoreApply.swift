@@ -4,27 +4,28 @@ import EtcdWire
 extension Store {
     /// Applies the committed entry at `index`.
     ///
-    /// Total: whatever the entry contains, the answer is an outcome, and one that is a failure
-    /// changed nothing. Every change of a key is in the history then, in order.
+    /// Every entry yields an outcome, whatever it contains, and a failed entry changes nothing.
+    /// Afterwards the revision history has all changed keys, in order.
     ///
-    /// - Parameter bounds: how much of the response is read at once.
+    /// - Parameter bounds: Limits how much of the response is read immediately.
     public mutating func apply(
         _ envelope: Envelope, index: UInt64, term: UInt64,
         respondingWithin bounds: RangeBounds = .unbounded
     ) -> ApplyResult {
         guard let result = apply(envelope, index: index, term: term, bounds, keyLimit: .max) else {
-            preconditionFailure("an entry was too large without a limit")
+            preconditionFailure("an entry exceeded the key limit although none was set")
         }
         return result
     }
 
-    /// Applies an entry, unless its ranges and leases hold more keys than `keyLimit`, or it pushes
-    /// more changes than that out of the change history. Then nothing changes and the result is nil:
-    /// the caller applies it to a `fork`, on another thread.
+    /// Applies an entry, unless its ranges and leases hold more than `keyLimit` keys, or it would
+    /// evict more than that many changes from the change history. In that case it changes nothing
+    /// and returns nil, and the caller applies the entry to a `fork` on another thread.
     public mutating func apply(
         _ envelope: Envelope, index: UInt64, term: UInt64, _ bounds: RangeBounds, keyLimit: Int
     ) -> ApplyResult? {
-        precondition(index > appliedIndex && term >= appliedTerm, "entries are applied in order")
+        precondition(
+            index > appliedIndex && term >= appliedTerm, "entries must be applied in order")
         let position = (appliedIndex, appliedTerm, appliedTime)
         appliedIndex = index
         appliedTerm = term
@@ -47,7 +48,7 @@ extension Store {
             }
             return ApplyResult(outcome: outcome, revision: revision)
         } catch {
-            precondition(pendingChanges == 0, "a failed check leaves no change behind")
+            precondition(pendingChanges == 0, "a rejected entry left pending changes")
             return ApplyResult(outcome: .failure(error), revision: revision)
         }
     }
@@ -170,11 +171,12 @@ extension Store {
             combine(kind, body)
             return .configuration
         case .clusterVersion:
-            // A member that doesn't know them has stopped before this.
+            // A member that does not support this cluster version has stopped before applying it.
             guard let rules = ClusterRules.decode(body),
                 rules.version <= ClusterRules.newestVersion
             else { throw .malformedEntry }
-            // A member that comes from a snapshot of version 1 knows nothing of what was refused.
+            // Reset the size of the last rejected write, because a member that loaded a snapshot of
+            // cluster version 1 does not have it.
             if rules.version > self.rules.version { refusedBytes = 0 }
             if !hasMemory, revision > 1 { memory.deletions = FolderDeletions(since: revision) }
             self.rules = ClusterRules(
@@ -219,7 +221,7 @@ extension Store {
         }
     }
 
-    /// What the client that an entry comes from may do; nil for one that a member makes for itself.
+    /// Returns the permissions of the entry's user, or nil for an internal entry.
     private func rights(of envelope: Envelope) throws(EtcdError) -> Rights? {
         guard !envelope.isMembersOwn else { return nil }
         switch envelope.kind {
@@ -233,17 +235,18 @@ extension Store {
         }
     }
 
-    /// A committed request that can't be read fails alike on every member: it was read completely
-    /// before it was proposed, so only a proposer of another kind can cause it.
+    /// Decodes a committed request. A malformed one fails identically on every member. Proposers
+    /// decode requests completely, so only a different implementation can cause this.
     private func decoding<Request>(
         _ read: () throws(WireError) -> Request
     ) throws(EtcdError) -> Request {
         do throws(WireError) { return try read() } catch { throw .malformedEntry }
     }
 
-    // MARK: Changes of keys
+    // MARK: Writes
 
-    // What it calls is inlined: a store that is being changed is lent to a method as a copy.
+    // The helpers are inlined, because a non-mutating call on a store that is being mutated copies
+    // it.
     private mutating func applyPut(
         _ request: PutRequest, _ rights: Rights?
     ) throws(EtcdError) -> PutOutcome {
@@ -258,7 +261,7 @@ extension Store {
 
     @inline(__always)
     private func check(_ request: PutRequest, _ rights: Rights) throws(EtcdError) {
-        // Most puts need nothing of the store for this, and lending it costs a copy.
+        // Most puts can be authorized without the store, and passing it costs a copy.
         guard request.lease != 0 || request.key.isReservedKey else {
             return try rights.checkKey(of: request)
         }
@@ -266,8 +269,8 @@ extension Store {
         if appliesIndirectPermissions { try checkIndirect(request, rights) }
     }
 
-    /// The present version of a key whose value or lease a put keeps. One that brings both is looked
-    /// up when it is carried out: to find a key is the largest part of what a put costs the map.
+    /// Returns the current version of a key if the put keeps its value or lease. Other puts look up
+    /// their key only once, when they execute, because the lookup dominates the cost of a put.
     @inline(__always)
     func versionKept(by request: PutRequest) throws(EtcdError) -> VersionStorage? {
         guard request.ignoreValue || request.ignoreLease else { return nil }
@@ -291,7 +294,7 @@ extension Store {
         }
     }
 
-    /// The key's present version, nil if it doesn't exist.
+    /// Returns the key's current version, or nil if the key does not exist.
     @inline(__always)
     func current(_ key: ArraySlice<UInt8>) -> VersionStorage? {
         key.withUnsafeBytes { bytes in
@@ -303,7 +306,7 @@ extension Store {
     /// The revision that the next change belongs to.
     var openRevision: Int64 { revision + 1 }
 
-    /// The revision a response inside the running transaction carries.
+    /// The revision for the header of a response inside the running transaction.
     var visibleRevision: Int64 { pendingChanges > 0 ? openRevision : revision }
 
     /// Closes the revision if it changed anything.
@@ -346,7 +349,8 @@ extension Store {
             previous.append(KeyVersion(old))
         }
         if !range.isSingle {
-            // A copy, because recording changes `self`. It shares the nodes, and nothing reads them.
+            // Work on a copy, because recording mutates `self`. The copy shares the nodes, which
+            // nothing else reads meanwhile.
             var changed = tree
             changed.replaceLive(in: range) { old in
                 report(old)
@@ -363,13 +367,13 @@ extension Store {
         return DeleteRangeOutcome(deleted: deleted, previous: previous, revision: visibleRevision)
     }
 
-    /// Leaves a deletion in the place of a key's present version.
+    /// Replaces a key's current version with a tombstone.
     mutating func delete(_ old: VersionStorage) {
         let tombstone = tombstone(for: old)
         record(tombstone, replacing: tree.upsert(tombstone))
     }
 
-    /// Detaches a key from its lease, and returns the version that deletes it.
+    /// Detaches a key from its lease, and returns its tombstone.
     private mutating func tombstone(for old: VersionStorage) -> VersionStorage {
         if old.lease != 0 { leasedKeys.remove(positionOf: old) }
         memory.hasNewDeletions = true
@@ -381,7 +385,8 @@ extension Store {
         }
     }
 
-    /// Accounts for a change, links it to the version that it replaced, and appends it to the history.
+    /// Accounts for a change, links it to the version that it replaced, and appends it to the
+    /// history.
     @inline(__always)
     private mutating func record(
         _ version: consuming VersionStorage, replacing replaced: consuming VersionStorage?
@@ -417,7 +422,7 @@ extension Store {
         _ request: LeaseGrantRequest
     ) throws(EtcdError) -> ApplyResult.Outcome {
         try Validation.check(request)
-        // The proposer has chosen an id and raised the TTL to its smallest.
+        // The proposer has already chosen an ID and raised the TTL to the minimum.
         guard request.id != 0, request.ttl > 0 else { throw .malformedEntry }
         guard leases[request.id] == nil else { throw .leaseExists }
         try checkQuota(adding: StoreLimits.leaseBytes)
@@ -427,7 +432,7 @@ extension Store {
         return .leaseGrant(lease)
     }
 
-    /// Forgets a lease and deletes its keys, in order and in one revision.
+    /// Removes a lease and deletes its keys, in key order and in one revision.
     private mutating func revoke(_ id: Int64) {
         var victims: [VersionStorage] = []
         visitKeys(ofLease: id) { version in
@@ -468,8 +473,8 @@ extension Store {
 }
 
 extension History {
-    /// Logical bytes that a compaction covering `version` gives back: those of what it replaced,
-    /// unless that is a deletion, which gives back its own.
+    /// Returns the logical bytes that compacting `version` frees: the size of the version that it
+    /// replaced, plus its own if it is a tombstone. A replaced tombstone is already accounted for.
     static func reclaimable(
         by version: VersionStorage, replacing replaced: VersionStorage?
     ) -> UInt64 {
@@ -479,7 +484,7 @@ extension History {
 }
 
 extension VersionStorage {
-    /// The version that a put makes of a key's present one, which it isn't linked to yet.
+    /// Creates the version that a put writes. It is not yet linked to the key's previous version.
     fileprivate static func make(
         _ request: PutRequest, revision: Int64, subRevision: UInt32, replacing old: VersionStorage?
     ) -> VersionStorage {

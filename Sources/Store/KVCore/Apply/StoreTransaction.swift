@@ -26,12 +26,12 @@ extension Store {
         var budget = ResponseBudget(bounds)
         let outcome = run.isEmpty ? nil : execute(request, &run, rights, &budget)
         finishRevision()
-        guard let outcome else { preconditionFailure("a path has a step for its transaction") }
+        guard let outcome else { preconditionFailure("the branch path is empty") }
         return outcome
     }
 
-    /// Answers a transaction that only reads, from the present state. The caller has made sure with
-    /// `isReadOnly` that nothing in it writes.
+    /// Executes a read-only transaction against the current state. The caller must have checked
+    /// `isReadOnly`.
     public func read(
         _ request: TxnRequest, maximumOperations: Int, within bounds: RangeBounds = .unbounded,
         by principal: Principal? = nil
@@ -40,8 +40,9 @@ extension Store {
         return try read(request, succeeded: allHold(request.compare), bounds, principal)
     }
 
-    /// The response of a read-only transaction whose comparisons cover more keys than `bounds`
-    /// allow; nil for any other. Both branches are prepared, and another thread decides.
+    /// Defers a read-only transaction whose comparisons cover more keys than `bounds` allow;
+    /// returns nil for any other. Both branches are prepared, and another thread evaluates the
+    /// comparisons.
     public mutating func readLater(
         _ request: TxnRequest, header: ResponseHeader, maximumOperations: Int,
         within bounds: RangeBounds, by principal: Principal?
@@ -76,16 +77,16 @@ extension Store {
                 try checkTxnRange(range)
                 responses.append(rangeInside(range, rights, &budget))
             case .empty, .put, .deleteRange, .txn:
-                preconditionFailure("only ranges are read without a log entry")
+                preconditionFailure("a read-only transaction has an operation other than a range")
             }
         }
         return TxnOutcome(succeeded: succeeded, responses: responses, isLarge: budget.isExceeded)
     }
 
-    // MARK: Compares
+    // MARK: Comparisons
 
-    /// Decides every branch before anything runs: a step for this transaction, then those of the
-    /// transactions inside the branch taken.
+    /// Chooses all branches before any operation runs. Appends this transaction's result to `path`,
+    /// followed by those of the nested transactions in the chosen branch.
     private func chooseBranches(_ request: TxnRequest, _ path: inout [Bool]) {
         let succeeded = allHold(request.compare)
         path.append(succeeded)
@@ -99,7 +100,7 @@ extension Store {
         return true
     }
 
-    /// Whether a compare holds for its key, or for every key of its range.
+    /// Returns whether a comparison holds for its key, or for every key of its range.
     private static func holds(_ compare: Compare, in reader: RangeReader) -> Bool {
         let range = KeyRange(key: compare.key, rangeEnd: compare.rangeEnd)
         var found = false
@@ -110,7 +111,7 @@ extension Store {
             return result
         }
         if found { return result }
-        // Nothing there: no value compares, every number is 0.
+        // For a missing key, value comparisons are false and all numbers are 0.
         return compare.target == .value ? false : Store.holds(compare, nil)
     }
 
@@ -145,8 +146,8 @@ extension Store {
 
     // MARK: Checks
 
-    /// Checks the operations that will run against the state before the transaction, and adds up
-    /// what the puts will store.
+    /// Checks the chosen operations against the state before the transaction, and sums the quota
+    /// that their puts need.
     private func checkBranch(
         _ request: TxnRequest, _ path: inout ArraySlice<Bool>, _ bytes: inout UInt64
     ) throws(EtcdError) {
@@ -194,13 +195,13 @@ extension Store {
                         ?? .deferred(
                             LargeRange(request, revision: revision, includedChanges: changes)))
             case .txn(let nested): responses.append(.txn(execute(nested, &path, rights, &budget)))
-            case .empty: preconditionFailure("validation refuses empty operations")
+            case .empty: preconditionFailure("an empty operation passed request validation")
             }
         }
         return TxnOutcome(succeeded: succeeded, responses: responses, isLarge: budget.isExceeded)
     }
 
-    /// A range that sees what the transaction has written so far.
+    /// Executes a range inside a transaction, where it sees the transaction's earlier writes.
     private func rangeInside(
         _ request: RangeRequest, _ rights: Rights?, _ budget: inout ResponseBudget
     )
@@ -215,7 +216,7 @@ extension Store {
                 return .range(outcome)
             }
         } catch {
-            preconditionFailure("the range was checked before the transaction began: \(error)")
+            preconditionFailure("a range failed after it had been checked: \(error)")
         }
         budget.exhaust()
         let isPast = request.revision > 0
@@ -228,13 +229,13 @@ extension Store {
 }
 
 extension TxnRequest {
-    /// Whether the transaction can be answered without a log entry: it holds ranges only.
+    /// Whether the transaction has only ranges, and so needs no log entry.
     public var isReadOnly: Bool {
         success.allSatisfy(\.isRange) && failure.allSatisfy(\.isRange)
     }
 
-    /// Whether this member alone may answer it: it holds ranges only, and each allows that. One that
-    /// only compares asks for the truth.
+    /// Whether the member may serve the transaction from its local state: all operations are
+    /// serializable ranges. A transaction with only comparisons is linearizable.
     public var isSerializable: Bool {
         !(success.isEmpty && failure.isEmpty) && success.allSatisfy(\.isSerializableRange)
             && failure.allSatisfy(\.isSerializableRange)
@@ -254,7 +255,7 @@ extension RequestOperation {
 }
 
 extension Compare {
-    /// The number to compare with; 0 where the operand doesn't fit the target, as in etcd.
+    /// Returns the numeric operand, or 0 if the operand does not match the target, as in etcd.
     fileprivate func number(_ target: Target) -> Int64 {
         switch (target, operand) {
         case (.version, .version(let number)), (.create, .createRevision(let number)),

@@ -1,15 +1,14 @@
 import Bounds
 import EtcdWire
 
-/// The checks of requests that need no state, in etcd's order.
+/// The stateless checks of requests, in etcd's order.
 ///
-/// The server runs them before it proposes, so that a bad request costs no log entry; apply runs
-/// them again, because it must hold whatever an entry contains. The operation limit is a matter of
-/// the proposer alone: it is a flag, and flags may differ between members. Whether a transaction
-/// writes a key twice is a matter of apply alone: to find out costs an eighth of what a leader
-/// spends on it before it is committed, and hardly any does.
+/// The server runs them before proposing, so that an invalid request costs no log entry. Apply runs
+/// them again, because it must handle any entry. Only the proposer checks the operation limit,
+/// because it is a flag that may differ between members. Only apply checks for duplicate keys,
+/// because they are rare and the check would take an eighth of the leader's work before the commit.
 public enum Validation {
-    /// Checks a range.
+    /// Checks that a range has a key and known sort options.
     public static func check(_ request: RangeRequest) throws(EtcdError) {
         guard !request.key.isEmpty else { throw .emptyKey }
         switch request.sortOrder {
@@ -22,24 +21,24 @@ public enum Validation {
         }
     }
 
-    /// Checks a put.
+    /// Checks that a put has a key, and does not both set and keep its value or lease.
     public static func check(_ request: PutRequest) throws(EtcdError) {
         guard !request.key.isEmpty else { throw .emptyKey }
         if request.ignoreValue && !request.value.isEmpty { throw .valueProvided }
         if request.ignoreLease && request.lease != 0 { throw .leaseProvided }
     }
 
-    /// Checks a deletion.
+    /// Checks that a deletion has a key.
     public static func check(_ request: DeleteRangeRequest) throws(EtcdError) {
         guard !request.key.isEmpty else { throw .emptyKey }
     }
 
-    /// Checks a grant whose id and TTL are settled.
+    /// Checks the TTL of a lease grant whose ID and TTL have been fixed.
     public static func check(_ request: LeaseGrantRequest) throws(EtcdError) {
         guard request.ttl <= StoreLimits.maximumLeaseSeconds else { throw .leaseTTLTooLarge }
     }
 
-    /// Checks a transaction with at most this many operations in a list.
+    /// Checks a transaction, allowing at most `maximumOperations` elements in each list.
     public static func check(
         _ request: TxnRequest, maximumOperations: Int
     ) throws(EtcdError) {
@@ -47,14 +46,14 @@ public enum Validation {
         try checkKeys(request)
     }
 
-    /// The check that apply makes.
+    /// Checks a transaction during apply, without the operation limit.
     static func checkApplied(_ request: TxnRequest) throws(EtcdError) {
         try checkOperations(request, maximumOperations: .max)
         try checkKeys(request)
     }
 
-    /// The part of the check that is made before a transaction is proposed. A nested transaction may
-    /// use what the largest list of its parent leaves.
+    /// Checks a transaction before it is proposed. The operation limit of a nested transaction is
+    /// its parent's limit minus the parent's longest list.
     public static func checkOperations(
         _ request: TxnRequest, maximumOperations budget: Int
     ) throws(EtcdError) {
@@ -85,17 +84,17 @@ public enum Validation {
         _ = try writes(of: request.failure)
     }
 
-    /// What a list of operations may write.
+    /// The keys and ranges that a list of operations may write.
     private struct Writes {
         var puts: [ArraySlice<UInt8>] = []
         var deletions: [KeyRange] = []
     }
 
-    /// The writes of a list, all of whose operations run together. No key may be put twice, nor
-    /// put and deleted: then each key changes at most once in a revision.
+    /// Returns the writes of a list of operations that all run together. Throws if a key is put
+    /// twice, or both put and deleted, so that each key changes at most once per revision.
     ///
-    /// The two branches of a nested transaction exclude each other, so they may coincide. etcd lets
-    /// one more case through, a put in one nested transaction and its deletion in a later sibling.
+    /// The two branches of a nested transaction are exclusive, so they may overlap. etcd accepts
+    /// one more case: a put in one nested transaction and its deletion in a later sibling.
     private static func writes(of operations: [RequestOperation]) throws(EtcdError) -> Writes {
         var all = Writes()
         guard !operations.isEmpty else { return all }
@@ -114,14 +113,14 @@ public enum Validation {
             try checkDisjoint(all.puts, all.deletions)
             return all
         }
-        // One group per operation that may run on its own: two writes conflict if they come from
-        // different groups, or from this level.
+        // This level and each nested transaction form one group each. Two writes conflict if they
+        // are in different groups, or both at this level.
         var groups = [all]
         for operation in operations {
             guard case .txn(let request) = operation else { continue }
             let success = try writes(of: request.success)
             let failure = try writes(of: request.failure)
-            // Equal puts of the exclusive branches count once.
+            // A key that both exclusive branches put is counted once.
             var union = Writes(
                 puts: success.puts, deletions: success.deletions + failure.deletions)
             let known = Set(success.puts)
@@ -146,17 +145,17 @@ public enum Validation {
         for key in puts where deleted.contains(key) { throw .duplicateKey }
     }
 
-    /// Keys below which a comparison of each with each is quicker than a set of them.
+    /// The key count below which pairwise comparison is faster than building a set.
     private static let fewKeys = 12
 
     private static func areDistinct(_ keys: [ArraySlice<UInt8>]) -> Bool {
-        // Who loads many keys names them in order: that spares the set, 5 % of a start with 1 M keys.
+        // Bulk loads usually have sorted keys. Avoiding the set saves 5 % of a start with 1 M keys.
         var isAscending = true
         for place in keys.indices.dropFirst() where isAscending {
             isAscending = compareBytes(keys[place - 1], keys[place]) < 0
         }
         if isAscending { return true }
-        // Only membership is asked of the set, so its order can't matter.
+        // The set's iteration order is never used, so the result is deterministic.
         guard keys.count < fewKeys else { return Set(keys).count == keys.count }
         for place in keys.indices {
             for other in keys[(place + 1)...] where compareBytes(keys[place], other) == 0 {

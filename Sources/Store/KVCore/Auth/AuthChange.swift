@@ -1,45 +1,45 @@
 import ByteCoding
 import EtcdWire
 
-/// A change of users and roles.
+/// A change to users, roles or the authentication setting.
 public enum AuthChange: Equatable, Sendable {
-    /// Calls need a user from now on.
+    /// Enables authentication.
     case enable
-    /// Calls need none any more.
+    /// Disables authentication.
     case disable
-    /// A new user, whose password has this bcrypt hash; nil: none.
+    /// Adds a user with this bcrypt password hash, or without a password if it is nil.
     case addUser([UInt8], passwordHash: [UInt8]?)
-    /// A user goes.
+    /// Deletes a user.
     case deleteUser([UInt8])
-    /// A new password, of which this is the hash.
+    /// Sets a user's password hash.
     case changePassword([UInt8], hash: [UInt8])
-    /// A user gets a role.
+    /// Grants a role to a user.
     case grantRole([UInt8], user: [UInt8])
-    /// A user loses one.
+    /// Revokes a role from a user.
     case revokeRole([UInt8], user: [UInt8])
-    /// A new role, which allows nothing yet.
+    /// Adds a role without permissions.
     case addRole([UInt8])
-    /// A role goes, from all users as well.
+    /// Deletes a role and revokes it from all users.
     case deleteRole([UInt8])
-    /// A role allows something, or something else of the same keys.
+    /// Grants a permission to a role, replacing its permission for the same range.
     case grantPermission(Permission, role: [UInt8])
-    /// A role doesn't allow any more what it did of these keys.
+    /// Revokes a role's permission for this range.
     case revokePermission(key: [UInt8], rangeEnd: [UInt8], role: [UInt8])
 }
 
 /// The body of an `auth` entry.
 ///
-/// Layout, little-endian: tag u8; then the change's parts in the order above, each with its length u32 in
-/// front, a permission's access u8 before its key and range end; a missing hash is an empty one. Then the
-/// secret for tokens with its length u32, which counts if there is none yet: the member that proposes the
-/// entry has drawn it.
+/// Layout, little-endian: tag u8, then the change's associated values in declaration order, each
+/// prefixed with its length u32. A permission has its access u8 before its key and range end. An
+/// absent hash is encoded as empty. The length-prefixed token secret comes last. The proposing
+/// member generates it, and it takes effect only if the cluster has none yet.
 public struct AuthEntry: Equatable, Sendable {
-    /// The change.
+    /// The change to apply.
     public var change: AuthChange
-    /// `AuthState.tokenSecretBytes`.
+    /// The proposed token-signing secret, of `AuthState.tokenSecretBytes` bytes.
     public var tokenSecret: [UInt8]
 
-    /// The entry of a change.
+    /// Creates the entry for a change.
     public init(_ change: AuthChange, tokenSecret: [UInt8]) {
         self.change = change
         self.tokenSecret = tokenSecret
@@ -59,7 +59,7 @@ public struct AuthEntry: Equatable, Sendable {
         case revokePermission = 11
     }
 
-    /// The entry body.
+    /// Returns the encoded entry body.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         func begin(_ tag: Tag, _ parts: [UInt8]...) {
@@ -87,7 +87,7 @@ public struct AuthEntry: Equatable, Sendable {
         return bytes
     }
 
-    /// The change in an entry body, nil if the bytes are none.
+    /// Decodes an entry body, or returns nil if it is malformed.
     public static func decode(_ body: ArraySlice<UInt8>) -> AuthEntry? {
         try? body.parsed { reader throws(MalformedBytes) in
             let change = try decodeChange(&reader)
@@ -124,13 +124,13 @@ public struct AuthEntry: Equatable, Sendable {
 }
 
 extension AuthState {
-    /// Makes a change, or fails as etcd does and leaves everything as it was.
+    /// Applies a change, or fails with etcd's error and changes nothing.
     ///
-    /// - Returns: whether anything is different now.
+    /// - Returns: Whether the state changed.
     mutating func apply(_ entry: AuthEntry) throws(EtcdError) -> Bool {
         let isChanged = try make(entry.change)
         if tokenSecret.isEmpty { tokenSecret = entry.tokenSecret }
-        // As in etcd: to begin asking for users is no change of them.
+        // As in etcd, enabling authentication does not increment the auth revision.
         if isChanged, entry.change != .enable { revision += 1 }
         return isChanged
     }
@@ -164,7 +164,7 @@ extension AuthState {
             users.remove(name)
         case .changePassword(let name, let hash):
             var user = try user(named: name)
-            // As in etcd, who was added without a password never gets one.
+            // As in etcd, a user that was added without a password never gets one.
             if user.passwordHash != nil { user.passwordHash = hash }
             user.passwordRevision = revision + 1
             users.set(user)
@@ -191,7 +191,7 @@ extension AuthState {
             users.set(user)
         case .enable, .disable, .addUser, .deleteUser, .changePassword, .addRole, .deleteRole,
             .grantPermission, .revokePermission:
-            preconditionFailure("these are no changes of a user's roles")
+            preconditionFailure("the change does not grant or revoke a role")
         }
         return true
     }
@@ -221,7 +221,7 @@ extension AuthState {
             role.set(left)
             roles.set(role)
         case .enable, .disable, .addUser, .deleteUser, .changePassword, .grantRole, .revokeRole:
-            preconditionFailure("these are no changes of a role")
+            preconditionFailure("the change does not modify a role")
         }
     }
 
@@ -235,7 +235,8 @@ extension AuthState {
         return role
     }
 
-    /// Nobody could do anything any more without root, user and role.
+    /// Protects the root user and role while authentication is enabled. Without them, the cluster
+    /// could no longer be administered.
     private func checkIsNoRoot(_ name: [UInt8]) throws(EtcdError) {
         guard !isEnabled || name != Self.root else { throw .invalidAuthManagement }
     }
@@ -244,7 +245,8 @@ extension AuthState {
         guard name.count <= maximumNameBytes else {
             throw EtcdError(
                 code: .invalidArgument,
-                message: "martlet: a name has \(name.count) bytes, \(maximumNameBytes) are allowed")
+                message:
+                    "martlet: the name has \(name.count) bytes; the maximum is \(maximumNameBytes)")
         }
     }
 }

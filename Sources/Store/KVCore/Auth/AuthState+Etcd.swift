@@ -1,9 +1,9 @@
 import EtcdWire
 
-/// Users and roles as etcd keeps them.
+/// The import of users and roles from etcd's stored format.
 extension AuthState {
-    /// Adds an `authpb.Role`. Older versions of etcd took permissions that are about no key: they allow
-    /// nothing, and are left out.
+    /// Adds an `authpb.Role`. Older etcd versions accepted permissions with an empty key range;
+    /// they grant nothing and are dropped.
     mutating func add(role message: [UInt8]) throws(EtcdError) {
         var (name, permissions) = ([UInt8](), [[UInt8]]())
         try Self.read(message) { field, reader throws(WireError) in
@@ -21,7 +21,7 @@ extension AuthState {
         }
     }
 
-    /// Adds an `authpb.User`, whose password stays what it is. A role that isn't there means nothing.
+    /// Adds an `authpb.User` with its existing password hash. Roles that do not exist are ignored.
     mutating func add(user message: [UInt8]) throws(EtcdError) {
         var (name, hash, roles, options) = ([UInt8](), [UInt8](), [[UInt8]](), [UInt8]())
         try Self.read(message) { field, reader throws(WireError) in

@@ -52,11 +52,12 @@ extension AuthState {
         guard revision >= 1, [0, Self.tokenSecretBytes].contains(tokenSecret.count),
             self.users.isExactly(users.map(\.name)), self.roles.isExactly(roles.map(\.name)),
             !isEnabled || self.users[Self.root]?.isRoot ?? false
-        else { throw MalformedBytes("users or roles contradict each other") }
+        else { throw MalformedBytes("the users or roles are inconsistent") }
     }
 }
 
 extension NameTable {
-    /// Whether names that were read are these, each once and in order.
+    /// Returns whether the table has exactly these names in this order, which shows that the
+    /// decoded names were sorted and unique.
     fileprivate func isExactly(_ names: [[UInt8]]) -> Bool { items.map(\.name) == names }
 }

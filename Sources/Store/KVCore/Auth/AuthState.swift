@@ -1,53 +1,54 @@
 import EtcdWire
 
-/// Users, roles, and whether they count: part of the replicated state.
+/// The replicated users and roles, and whether authentication is enabled.
 ///
-/// A value that `AuthChange` alone changes. What a user may do isn't kept: it is asked of the user's
-/// roles, each of which keeps its ranges merged, so that a change costs no more than the role it is about.
+/// Only `AuthChange` modifies this value. A user's effective permissions are not stored but looked
+/// up in the user's roles. Each role keeps its ranges merged, so the cost of a change depends only
+/// on the affected role.
 public struct AuthState: Sendable {
-    /// Bytes of a name, at most: it stands in every entry of its user.
+    /// The maximum length of a user or role name in bytes. Every entry contains its user's name.
     public static let maximumNameBytes = 1_024
-    /// The user and the role that may do everything.
+    /// The name of the user and of the role that have all permissions.
     public static let root = [UInt8]("root".utf8)
-    /// Bytes of a secret for tokens.
+    /// The length of the token-signing secret, in bytes.
     public static let tokenSecretBytes = 32
 
-    /// Whether calls need a user.
+    /// Whether authentication is enabled.
     public internal(set) var isEnabled = false
-    /// Counts the changes, from 1 on.
+    /// The auth revision, which starts at 1 and increases with each change.
     public internal(set) var revision: UInt64 = 1
-    /// What members sign tokens with, so that each can check them all; empty before the first change.
+    /// The secret that all members use to sign and verify tokens; empty before the first change.
     public internal(set) var tokenSecret: [UInt8] = []
 
     var users = NameTable<User>()
     var roles = NameTable<Role>()
 
-    /// No users, as in a new cluster.
+    /// Creates the state of a new cluster, without users or roles.
     public init() {}
 
-    /// Whether anybody has changed anything.
+    /// Whether users and roles have never been changed.
     public var isPristine: Bool { revision == 1 }
 
-    /// A user.
+    /// A user with a password hash and roles.
     public struct User: Named, Equatable {
         /// The user's name.
         public let name: [UInt8]
-        /// The password's hash as bcrypt writes it; nil for a user who has none, and proves who they are
-        /// with a certificate.
+        /// The bcrypt hash of the password; nil for a user that authenticates only with a
+        /// certificate.
         public internal(set) var passwordHash: [UInt8]?
         /// The revision of the last password change or `auth disable`. Older tokens are invalid.
         public internal(set) var passwordRevision: UInt64
-        /// The roles' names, ascending.
+        /// The names of the user's roles, in ascending order.
         public internal(set) var roles: [[UInt8]] = []
 
-        /// Whether the user may do everything.
+        /// Whether the user has the root role, and so all permissions.
         var isRoot: Bool { roles.contains(AuthState.root) }
     }
 
-    /// A role.
+    /// A named set of permissions, with their ranges merged for lookup.
     struct Role: Named {
         let name: [UInt8]
-        /// By ascending key.
+        /// The permissions in ascending key order.
         private(set) var permissions: [Permission] = []
         private(set) var readable = RangeUnion([])
         private(set) var writable = RangeUnion([])
@@ -63,7 +64,7 @@ public struct AuthState: Sendable {
             writable = RangeUnion(new.filter { $0.access.includes(.write) }.map(\.range))
         }
 
-        /// Adds a permission behind those with the same key, replacing one for the same range.
+        /// Adds a permission after those with the same key, replacing one for the same range.
         mutating func grant(_ new: Permission) {
             var (place, end): (Int, Int) = (0, permissions.count)
             while place < end {
@@ -91,9 +92,9 @@ public struct AuthState: Sendable {
         }
     }
 
-    // MARK: What is told of them
+    // MARK: Queries
 
-    /// The user of this name.
+    /// Returns the user with this name, if it exists.
     public func user(_ name: [UInt8]) -> User? { users[name] }
 
     /// All users' names, ascending.
@@ -102,8 +103,8 @@ public struct AuthState: Sendable {
     /// All roles' names, ascending.
     public var roleNames: [[UInt8]] { roles.items.map(\.name) }
 
-    /// What a role allows; nil if there is no such role. As in etcd, root's is everything, whatever was
-    /// granted to it.
+    /// Returns a role's permissions, or nil if it does not exist. As in etcd, the root role always
+    /// has read and write access to all keys.
     public func permissions(ofRole name: [UInt8]) -> [Permission]? {
         guard let role = roles[name] else { return nil }
         return name == Self.root

@@ -1,4 +1,5 @@
-/// A value behind one reference: for what is large, seldom changes, and is handed around with what does.
+/// An immutable value behind one reference. It makes a large, rarely changed value cheap to copy
+/// along with frequently changed state.
 final class Boxed<Value: Sendable>: Sendable {
     let value: Value
 

@@ -1,13 +1,14 @@
-/// What has a name of its own. Names are bytes: two texts that look the same may be two users.
+/// An item with a unique name. Names are compared as bytes, so two strings that look the same may
+/// name different users.
 protocol Named: Sendable {
     var name: [UInt8] { get }
 }
 
-/// Things by name, in ascending order, so that every member goes through them alike.
+/// A table of items sorted by name, so that all members iterate over it in the same order.
 struct NameTable<Item: Named>: Sendable {
     private(set) var items: [Item] = []
 
-    /// Where a name stands, or would stand.
+    /// Returns the index of a name, or its insertion point if it is absent.
     private func place(of name: ArraySlice<UInt8>) -> (index: Int, isTaken: Bool) {
         name.withUnsafeBytes { name in
             var low = 0
@@ -34,13 +35,13 @@ struct NameTable<Item: Named>: Sendable {
 
     subscript(name: [UInt8]) -> Item? { self[name[...]] }
 
-    /// Adds an item, or puts it in the place of the one with its name.
+    /// Adds an item, replacing any item with the same name.
     mutating func set(_ item: Item) {
         let (index, isTaken) = place(of: item.name[...])
         if isTaken { items[index] = item } else { items.insert(item, at: index) }
     }
 
-    /// Changes an item in place; false if there is none of this name.
+    /// Mutates an item in place. Returns false if no item has this name.
     mutating func update(_ name: [UInt8], _ change: (inout Item) -> Void) -> Bool {
         guard let index = index(of: name[...]) else { return false }
         change(&items[index])

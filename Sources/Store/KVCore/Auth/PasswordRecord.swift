@@ -1,15 +1,15 @@
 import ByteCoding
 
-/// What a member needs to know to check a password: of a user, or of nobody.
+/// The data that a member needs to verify a password for a user name, which need not exist.
 public struct PasswordRecord: Equatable, Sendable {
-    /// Whether anybody needs a password.
+    /// Whether authentication is enabled.
     public var isAuthEnabled: Bool
-    /// The revision of the users at which this was so.
+    /// The auth revision at which this record was read.
     public var revision: UInt64
-    /// What bcrypt made of the password; nil if there is no such user, or none with a password.
+    /// The bcrypt hash of the password; nil if the user does not exist or has no password.
     public var hash: [UInt8]?
 
-    /// What is known of a user.
+    /// Looks up the record for a user name.
     public init(of name: [UInt8], in state: AuthState) {
         isAuthEnabled = state.isEnabled
         revision = state.revision
@@ -22,7 +22,7 @@ public struct PasswordRecord: Equatable, Sendable {
         self.hash = hash.isEmpty ? nil : hash
     }
 
-    /// As bytes, for the way from a replica to its shell.
+    /// Encodes the record for the response from the replica to the server.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = [isAuthEnabled ? 1 : 0]
         bytes.append(littleEndian: revision)
@@ -30,7 +30,7 @@ public struct PasswordRecord: Equatable, Sendable {
         return bytes
     }
 
-    /// What `encode` made; nil if the bytes are something else.
+    /// Decodes the output of `encode`, or returns nil if it is malformed.
     public static func decode(_ bytes: [UInt8]) -> PasswordRecord? {
         try? bytes[...].parsed { reader throws(MalformedBytes) in
             PasswordRecord(

@@ -1,36 +1,37 @@
 import ByteCoding
 import EtcdWire
 
-/// What may be done with a range of keys (`authpb.Permission`).
+/// Read or write access to a range of keys (`authpb.Permission`).
 public struct Permission: Equatable, Sendable {
-    /// The raw values are etcd's.
+    /// The type of access. The raw values are etcd's.
     public enum Access: UInt8, Sendable {
         /// Reading and watching.
         case read = 0
         /// Putting and deleting.
         case write = 1
-        /// Both.
+        /// Both reading and writing.
         case readWrite = 2
 
-        /// Whether it includes another.
+        /// Returns whether this access includes `other`.
         func includes(_ other: Access) -> Bool { self == .readWrite || self == other }
     }
 
-    /// What may be done.
+    /// The access that the permission grants.
     public var access: Access
-    /// The first key.
+    /// The key, or the first key of the range.
     public var key: [UInt8]
-    /// As in a request: empty for a single key, `\0` for every key from `key` on.
+    /// The end of the range, as in a request: empty for a single key, `\0` for all keys from `key`
+    /// on.
     public var rangeEnd: [UInt8]
 
-    /// A permission of these parts.
+    /// Creates a permission for a key or a range.
     public init(_ access: Access, key: [UInt8], rangeEnd: [UInt8] = []) {
         self.access = access
         self.key = key
         self.rangeEnd = rangeEnd
     }
 
-    /// Reads an `authpb.Permission`. One of an unknown type allows nothing, and is refused.
+    /// Decodes an `authpb.Permission`, and rejects an unknown access type.
     public init(decoding message: [UInt8]) throws(EtcdError) {
         var type: UInt64 = 0
         var (key, rangeEnd) = ([UInt8](), [UInt8]())
@@ -55,15 +56,16 @@ public struct Permission: Equatable, Sendable {
 
     var range: KeyRange { KeyRange(key: key[...], rangeEnd: rangeEnd[...]) }
 
-    /// Whether it is about any key; etcd takes no other.
+    /// Whether the range can contain a key. etcd rejects other permissions too.
     var isValid: Bool { !key.isEmpty && !range.isEmpty }
 
-    /// Whether it is about the same keys, so that it takes the other's place.
+    /// Returns whether the permission has exactly this range, so that a grant or revocation of the
+    /// range replaces it.
     func covers(key: [UInt8], rangeEnd: [UInt8]) -> Bool {
         self.key == key && self.rangeEnd == rangeEnd
     }
 
-    /// Bytes that `append` writes at least.
+    /// The minimum number of bytes that `append` writes.
     static let minimumBytes = 9
 
     func append(to bytes: inout [UInt8]) {
@@ -74,7 +76,7 @@ public struct Permission: Equatable, Sendable {
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
         guard let access = Access(rawValue: try reader.integer()) else {
-            throw MalformedBytes("a permission is unknown")
+            throw MalformedBytes("a permission has an unknown access type")
         }
         self.init(
             access, key: [UInt8](try reader.lengthPrefixed()),

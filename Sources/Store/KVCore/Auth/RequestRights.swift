@@ -1,7 +1,8 @@
 import EtcdWire
 
-/// What each request needs. `Store+IndirectPermissions` adds to it. Entries are checked here when they are
-/// applied, and reads when they are answered. `keys` are those of all leases.
+/// The permissions that each request needs; `Store+IndirectPermissions` adds to them. Entries are
+/// checked when they are applied, and reads when they are served. The parameter `keys` is the index
+/// of all keys that are attached to leases.
 extension Rights {
     private func check(
         _ access: Permission.Access, _ key: ArraySlice<UInt8>, _ rangeEnd: ArraySlice<UInt8> = []
@@ -21,20 +22,22 @@ extension Rights {
         if request.prevKV { try check(.read, request.key, request.rangeEnd) }
     }
 
-    /// Whoever can't write all keys of a lease can't end it. So nobody may bind a key to it that others of
-    /// its users can't write, nor get such a key's end into their hands.
+    /// Attaching a key to a lease needs write permission for all of the lease's keys, as revoking
+    /// it does. Otherwise a user could attach a key that prevents others from revoking their lease,
+    /// or gain influence over when their keys expire.
     func check(_ request: PutRequest, in keys: TreeView<LeaseOrder>) throws(EtcdError) {
         try checkKey(of: request)
         if request.lease != 0 { try check(.write, lease: request.lease, in: keys) }
     }
 
-    /// All that a put without a lease needs.
+    /// Checks the permissions of a put without a lease.
     func checkKey(of request: PutRequest) throws(EtcdError) {
         guard allow(.write, key: request.key), !request.prevKV || allow(.read, key: request.key)
         else { throw .permissionDenied }
     }
 
-    /// All of it, whichever branch will run: also which one that is tells something.
+    /// Checks the comparisons and both branches, because even the choice of branch reveals
+    /// information.
     func check(_ request: TxnRequest, in keys: TreeView<LeaseOrder>) throws(EtcdError) {
         for compare in request.compare { try check(.read, compare.key, compare.rangeEnd) }
         for operation in request.success { try check(operation, in: keys) }
@@ -53,7 +56,7 @@ extension Rights {
         }
     }
 
-    /// Whether the caller may do this with all keys of a lease, which may have none.
+    /// Checks that the user has this access to all keys of a lease, which may have none.
     func check(
         _ access: Permission.Access, lease id: Int64, in keys: TreeView<LeaseOrder>
     ) throws(EtcdError) {
@@ -62,7 +65,8 @@ extension Rights {
         }
     }
 
-    /// History is everybody's: whoever ends it must be able to end all of it anyway.
+    /// Compaction discards the past revisions of all keys, so it needs write permission for all
+    /// keys.
     func checkCompaction() throws(EtcdError) {
         guard allow(.write, .everything) else { throw .permissionDenied }
     }

@@ -1,34 +1,36 @@
 import EtcdWire
 
-/// Who makes a call, as far as the member that took it could find out. Whether there is still such a user,
-/// and what they may do, is found out from the replicated state when the call is decided.
+/// The identity of a request's user, as the receiving member authenticated it. Whether the user
+/// still exists, and with which permissions, is decided from the replicated state when the request
+/// executes.
 public final class Principal: Equatable, Sendable {
     /// The user's name.
     public let name: [UInt8]
-    /// The revision of `AuthState` at which the user proved who they are: what came before a new password
-    /// proves nothing any more. With a certificate, which proves it with each connection, `.max`.
+    /// The revision of `AuthState` at which the user authenticated. A later password change
+    /// invalidates it. It is `.max` for a client certificate, which is verified for each
+    /// connection.
     public let provenAt: UInt64
 
-    /// Whoever shows a token that proves nothing, which is something else than to be nobody.
+    /// The principal of a client with an invalid token, as opposed to a client without credentials.
     public static let impostor = Principal(name: [], provenAt: 1)
 
-    /// A caller who proved that they are this user.
+    /// Creates the principal of an authenticated user.
     public init(name: [UInt8], provenAt: UInt64) {
         self.name = name
         self.provenAt = provenAt
     }
 
-    /// Whether both are the same proof of the same user.
+    /// Returns whether both have the same user name and auth revision.
     public static func == (a: Principal, b: Principal) -> Bool {
         a === b || a.name == b.name && a.provenAt == b.provenAt
     }
 }
 
-/// What the caller of one request may do.
+/// The effective permissions of one user, combined from the user's roles.
 final class Rights: Sendable {
     private let user: AuthState.User
     private let roles: [AuthState.Role]
-    /// What each role grants. Taking it from `roles` would copy a role for each key.
+    /// The ranges that each role grants. Reading them from `roles` would copy a role for each key.
     private let readable: [RangeUnion]
     private let writable: [RangeUnion]
     let isRoot: Bool
@@ -43,13 +45,13 @@ final class Rights: Sendable {
 
     var name: [UInt8] { user.name }
 
-    /// Whether there is no key that the caller may write.
+    /// Whether the user has no write permission for any key.
     var isReadOnly: Bool { !isRoot && writable.allSatisfy(\.isEmpty) }
 
     func has(role: [UInt8]) -> Bool { user.roles.contains(role) }
 
-    /// How far from a key on all may be read, or written, by what a single role allows; nil if not even
-    /// the key itself.
+    /// Returns the farthest end of a range from `key` to which a single role grants this access, or
+    /// nil if no role grants it for `key`.
     private func reach(_ access: Permission.Access, from key: ArraySlice<UInt8>) -> RangeUnion.End?
     {
         var reached: RangeUnion.End?
@@ -60,10 +62,12 @@ final class Rights: Sendable {
         return reached
     }
 
-    /// Whether all keys of a range may be read, or written. Grants of several roles may cover it together.
+    /// Returns whether the user has this access to all keys of a range. Several roles may cover the
+    /// range together.
     func allow(_ access: Permission.Access, _ range: KeyRange) -> Bool {
         if isRoot { return true }
-        // What holds no key tells something about where it begins.
+        // An empty range still reveals something about its start key, so it needs access to that
+        // key.
         let wanted = range.isEmpty ? RangeUnion.End.before(range.start + [0]) : range.end
         var start = range.start
         while let end = reach(access, from: start) {
@@ -94,7 +98,8 @@ final class Rights: Sendable {
         return RangeUnion(granted).intersection(RangeUnion(staged + others))
     }
 
-    /// Whether all keys of a lease may be read, or written. Looks at as many of them as there are grants.
+    /// Returns whether the user has this access to all keys of a lease. It examines at most one key
+    /// per granted range.
     func allow(
         _ access: Permission.Access, keysOfLease id: Int64, in leasedKeys: TreeView<LeaseOrder>
     ) -> Bool {
@@ -115,11 +120,12 @@ final class Rights: Sendable {
 }
 
 extension AuthState {
-    /// The place in `users` of a caller whose proof is valid.
+    /// Returns the user's index in `users`. Throws if the credentials are absent or no longer
+    /// valid.
     func userIndex(_ name: ArraySlice<UInt8>, provenAt: UInt64) throws(EtcdError) -> Int {
         guard !name.isEmpty else { throw provenAt == 0 ? .userNameEmpty : .invalidAuthToken }
         guard let index = users.index(of: name) else {
-            // A certificate goes on being good when its user is gone.
+            // A certificate remains valid after its user is deleted.
             throw provenAt == .max ? .permissionDenied : .invalidAuthToken
         }
         guard provenAt >= users.items[index].passwordRevision else { throw .invalidAuthToken }

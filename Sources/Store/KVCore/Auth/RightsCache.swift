@@ -6,17 +6,18 @@ final class RightsCache {
     /// The state that `byUser` was derived from.
     @exclusivity(unchecked) private var state: Boxed<AuthState>?
     @exclusivity(unchecked) private var byUser: [Rights?] = []
-    /// The places in `byUser` that are filled.
+    /// The indices of the non-nil elements of `byUser`.
     private var filled: [Int] = []
 
-    /// Takes time in proportion to the cached users, not to all of them.
+    /// Clears the cache in time proportional to the number of cached users, not of all users.
     func removeAll() {
         state = nil
         for index in filled { byUser[index] = nil }
         filled.removeAll()
     }
 
-    /// The permissions of a caller whose proof is valid. Authentication must be enabled.
+    /// Returns the permissions of a user whose credentials are valid. Authentication must be
+    /// enabled.
     func rights(
         of name: ArraySlice<UInt8>, provenAt: UInt64, in auth: Boxed<AuthState>
     ) throws(EtcdError) -> Rights {
@@ -35,7 +36,7 @@ final class RightsCache {
 }
 
 extension Store {
-    /// The caller's permissions; nil while authentication is disabled.
+    /// Returns the principal's permissions, or nil while authentication is disabled.
     @inline(__always)
     func rights(of principal: Principal?) throws(EtcdError) -> Rights? {
         guard isAuthEnabled else { return nil }

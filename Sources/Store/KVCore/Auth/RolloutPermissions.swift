@@ -1,14 +1,15 @@
 import EtcdWire
 import JSONCoding
 
-/// What a request needs for keys under `martlet/rollouts/`, beyond permission for those keys
-/// themselves: they decide the values that instances see for other keys.
+/// The additional permissions that a request needs for keys under `martlet/rollouts/`. These keys
+/// determine the values that subscribers see for other keys, so permission for them alone is not
+/// enough.
 struct RolloutPermissions {
     let rights: Rights
     let reader: RangeReader
 
-    /// Whether the caller may overwrite or delete everything in a range. It does not depend on what
-    /// is stored, so it also holds for a last will that runs later.
+    /// Returns whether the user may overwrite or delete everything in a range. The result does not
+    /// depend on the stored keys, so it also holds for a last will that runs later.
     func allowChange(of range: KeyRange) -> Bool {
         guard rights.allow(.write, stagedIn: range) else { return false }
         if let records = range.suffixes(after: ReservedKeys.rolloutRecords),
@@ -26,8 +27,8 @@ struct RolloutPermissions {
         }
     }
 
-    /// A range that merely spans the keys of rollouts, such as all keys from `k` on, is judged by
-    /// those that exist, unless it is used later.
+    /// Applies `test` to a range. For a range that merely spans the rollout keys, such as all keys
+    /// from `k` on, only the existing rollout keys are tested, unless the operation is deferred.
     private func allow(_ range: KeyRange, isDeferred: Bool, _ test: (KeyRange) -> Bool) -> Bool {
         if test(range) { return true }
         guard !isDeferred, !range.start.starts(with: ReservedKeys.rollouts) else { return false }
@@ -39,14 +40,17 @@ struct RolloutPermissions {
         return isAllowed
     }
 
-    /// - Parameter isDeferred: whether the put runs, or is reverted, when a lease ends.
+    /// Returns whether the user may perform a put.
+    ///
+    /// - Parameter isDeferred: Whether the put runs, or is reverted, when a lease expires or is
+    ///   revoked.
     func allow(_ request: PutRequest, isDeferred: Bool) -> Bool {
         guard request.key.isReservedKey else { return true }
         let key = KeyRange(key: request.key, rangeEnd: [])
         guard request.key.starts(with: ReservedKeys.refusals) else {
             return allowChange(of: key) && (!request.prevKV || rights.allow(.read, stagedIn: key))
         }
-        // The end of a lease would delete the refusal.
+        // The lease's expiry would delete the failure report.
         if isDeferred || request.lease != 0, !allowChange(of: key) { return false }
         return owns([]) || allowRefusal(request)
     }
@@ -67,12 +71,13 @@ struct RolloutPermissions {
         } && request.success.allSatisfy(isAllowed) && request.failure.allSatisfy(isAllowed)
     }
 
-    // MARK: Refusals
+    // MARK: Failure reports
 
-    /// Clients match a refusal by the revision in its value, and promotion by its key, so the caller
-    /// must take part in both rollouts.
+    /// Returns whether the user may report that a rollout failed. Clients match a report by the
+    /// revision in its value, and promotion matches it by its key, so the user must take part in
+    /// both rollouts.
     private func allowRefusal(_ request: PutRequest) -> Bool {
-        // A future revision could become that of any rollout.
+        // A future revision could become the revision of any rollout.
         guard let revision = Self.refusedRevision([UInt8](request.value)),
             revision <= reader.revision
         else { return false }
@@ -87,7 +92,7 @@ struct RolloutPermissions {
         reader.visit(KeyRange(prefix: ReservedKeys.rolloutRecords[...]), at: .max) { record in
             let prefix = KeyVersion(record).key.dropFirst(ReservedKeys.rolloutRecords.count)
             if record.modRevision == replaced, replaced != revision {
-                // It withdraws a refusal that is in effect.
+                // The put would withdraw a failure report that is in effect.
                 isAllowed = owns(prefix)
             } else if record.modRevision == revision || prefix == named {
                 isAllowed = owns(prefix) || readsStagedKey(below: prefix)
@@ -115,7 +120,8 @@ struct RolloutPermissions {
         name[..<(name.lastIndex(of: UInt8(ascii: "/")) ?? name.startIndex)]
     }
 
-    /// Must find the revision that `KVRollouts.Refusal` finds: the last property of that name.
+    /// Returns the rollout revision in a failure report. It must agree with `KVRollouts.Refusal`,
+    /// which uses the last property of that name.
     private static func refusedRevision(_ value: [UInt8]) -> Int64? {
         var revision: Int64?
         var reader = JSONReader(value, maxDepth: 8)

@@ -1,11 +1,11 @@
 import EtcdWire
 
-/// Omits the staged values of rollouts from a read, where the caller may not read the keys that
-/// they are for. Clients read all rollouts as one range, so that range cannot be denied.
+/// Omits a rollout's staged values from a read if the user may not read their target keys. Clients
+/// read all rollouts as one range, so that range cannot simply be denied.
 final class StagedValueFilter: Sendable {
     private let rights: Rights
 
-    /// Nil if the caller may see everything in the range.
+    /// Creates a filter, or returns nil if the user may see everything in the range.
     init?(_ rights: Rights?, _ range: @autoclosure () -> KeyRange) {
         guard let rights, !rights.allow(.read, stagedIn: range()) else { return nil }
         self.rights = rights
@@ -21,7 +21,7 @@ final class StagedValueFilter: Sendable {
 }
 
 extension Rights {
-    /// Whether the caller has this access to every key whose staged value lies in a range.
+    /// Returns whether the user has this access to every key whose staged value is in a range.
     func allow(_ access: Permission.Access, stagedIn range: KeyRange) -> Bool {
         guard !isRoot, var keys = range.suffixes(after: ReservedKeys.newValues) else { return true }
         // No permission covers the empty key, which cannot exist.

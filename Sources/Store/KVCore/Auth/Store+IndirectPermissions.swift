@@ -1,11 +1,12 @@
 import EtcdWire
 
 /// Permissions for keys that a request affects without naming them: through a rollout, or through
-/// the last will of a lease. They are needed in addition to those of `RequestRights`.
+/// the last will of a lease. They are needed in addition to the permissions for the named keys.
 ///
-/// Apply checks them from cluster version 5 on. Before that, a member checks them before it proposes.
+/// Apply checks them from cluster version 5 on. Before that, a member checks them before it
+/// proposes.
 extension Store {
-    /// Whether apply checks them.
+    /// Whether the cluster version is high enough for apply to check indirect permissions.
     public var appliesIndirectPermissions: Bool {
         rules.version >= ClusterRules.versionWithIndirectPermissions
     }
@@ -70,7 +71,7 @@ extension Store {
         try checkIndirect(lease: request.lease, rights)
     }
 
-    /// For revoking a lease or renewing it.
+    /// Checks the indirect permissions for revoking or renewing a lease.
     func checkIndirect(lease: Int64, _ rights: Rights) throws(EtcdError) {
         guard !rights.isRoot else { return }
         try checkRolloutKeys(ofLease: lease, rollouts(rights).allowChange)
@@ -88,7 +89,8 @@ extension Store {
 
     private static let rolloutKeys = KeyRange(prefix: ReservedKeys.rollouts[...])
 
-    /// An attached key restricts who may revoke the lease, so it needs the permissions for that.
+    /// Attaching a key restricts which users may revoke the lease, so it needs the permissions to
+    /// revoke it.
     private func checkAttachment(to lease: Int64, _ rights: Rights) throws(EtcdError) {
         try check(rights, will: lease)
         try checkIndirect(lease: lease, rights)

@@ -1,14 +1,15 @@
 import EtcdWire
 
-/// Keeps users without any write permission from filling the space quota. Leases and last wills are all
-/// that take space without writing a key.
+/// Keeps users without any write permission from filling the space quota. Only leases and last
+/// wills take space without writing a key.
 ///
 /// A member checks this before it proposes. Apply does not, so it needs no cluster version.
 extension Store {
-    /// Read-only users get leases until all leases together take one part in this many of the quota.
+    /// Read-only users get leases until all leases together take the quota divided by this number.
     private static let readOnlyLeaseShare: UInt64 = 100
 
-    /// Read-only clients need a lease now and then: etcd's client opens a session to observe an election.
+    /// Rejects a read-only user's lease grant once leases take their share of the quota. Such users
+    /// do need some leases: etcd's client opens a session to observe an election.
     public func checkLeaseGrant(by principal: Principal?) throws(EtcdError) {
         let limit: UInt64 = rules.quotaBytes / Self.readOnlyLeaseShare / StoreLimits.leaseBytes
         guard leases.count >= limit, try self.rights(of: principal)?.isReadOnly == true else {
@@ -17,7 +18,8 @@ extension Store {
         throw .tooManyLeasesForReader
     }
 
-    /// A read-only user's last will could change nothing. A malformed request is rejected elsewhere.
+    /// Rejects a read-only user's last will, which could change nothing. A malformed request is
+    /// rejected elsewhere.
     public func checkWill(_ body: ArraySlice<UInt8>, by principal: Principal?) throws(EtcdError) {
         guard try self.rights(of: principal)?.isReadOnly == true,
             (try? LeaseTransaction(decoding: body))?.transaction != nil
@@ -27,11 +29,11 @@ extension Store {
 }
 
 extension EtcdError {
-    /// A user without any write permission asked for a lease, and there are many already.
+    /// A user without any write permission requested a lease while leases take 1 % of the quota.
     public static let tooManyLeasesForReader: EtcdError = EtcdError(
         code: .resourceExhausted,
         message: """
-            martlet: leases take 1 % of the space quota, so a user without a write permission gets no \
-            more; revoke unused leases, or grant the user a write permission
+            martlet: leases take 1 % of the space quota, so a user without a write permission \
+            gets no more; revoke unused leases, or grant the user a write permission
             """)
 }

@@ -1,52 +1,53 @@
 import EtcdWire
 
-/// What may be answered to whom, by the present state. Entries are checked as they are applied.
+/// Permission checks against the current state, for requests that have no log entry. Entries are
+/// checked when they are applied.
 extension Store {
-    /// Fails unless the call comes from a user.
+    /// Fails unless the request has valid credentials, or authentication is disabled.
     public func checkUser(_ principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled else { return }
         _ = try self.rights(of: principal)
     }
 
-    /// Fails unless it comes from one with the role `root`.
+    /// Fails unless the user has the role `root`.
     public func checkRoot(_ principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled else { return }
         try self.rights(of: principal)?.checkRoot()
     }
 
-    /// Fails unless the caller may read all that is asked for.
+    /// Fails unless the user may read the whole requested range.
     public func check(_ request: RangeRequest, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled else { return }
         try self.rights(of: principal)?.check(request)
     }
 
-    /// Whether the caller may read all that is asked for.
+    /// Returns whether the user may read the whole requested range.
     public func allows(_ request: RangeRequest, to principal: Principal?) -> Bool {
         guard isAuthEnabled else { return true }
         do throws(EtcdError) { try check(request, by: principal) } catch { return false }
         return true
     }
 
-    /// Whether the caller may do all that either branch does.
+    /// Returns whether the user has the permissions for both branches of a transaction.
     public func allows(_ request: TxnRequest, to principal: Principal?) -> Bool {
         guard isAuthEnabled else { return true }
         do throws(EtcdError) { try check(request, by: principal) } catch { return false }
         return true
     }
 
-    /// Fails unless the caller may read all that is to be watched.
+    /// Fails unless the user may read the whole watched range.
     public func check(_ request: WatchCreateRequest, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled else { return }
         try check(request.range, by: principal)
     }
 
-    /// Fails unless the caller may read all keys whose past is asked for.
+    /// Fails unless the user may read all keys whose change history is requested.
     public func check(_ request: HistoryRequest, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled else { return }
         try check(KeyRange(key: request.key, rangeEnd: request.rangeEnd), by: principal)
     }
 
-    /// What is omitted from a read that has passed its check.
+    /// Returns the filter for the staged values to omit from an authorized read, if any.
     func filter(
         _ range: @autoclosure () -> KeyRange, for principal: Principal?
     ) throws(EtcdError) -> StagedValueFilter? {
@@ -60,14 +61,14 @@ extension Store {
         throw .permissionDenied
     }
 
-    /// Fails unless the caller may do all that either branch does.
+    /// Fails unless the user has the permissions for both branches of a transaction.
     public func check(_ request: TxnRequest, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled, let rights = try self.rights(of: principal) else { return }
         try rights.check(request, in: leasedKeys.reader)
         try checkIndirect(request, rights)
     }
 
-    /// Fails unless the caller may write all keys of a lease, or read them.
+    /// Fails unless the user has this access to all keys of a lease.
     public func check(
         _ access: Permission.Access, lease id: Int64, by principal: Principal?
     ) throws(EtcdError) {
@@ -76,8 +77,8 @@ extension Store {
         try checkRolloutKeys(ofLease: id) { rights.allow(access, stagedIn: $0) }
     }
 
-    /// Fails unless the caller may put off a lease's end: that is to write all its keys, and all that its last
-    /// will writes.
+    /// Fails unless the user may renew a lease, which needs write permission for its keys and for
+    /// everything that its last will writes.
     public func checkRenewal(of lease: Int64, by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled, let rights = try self.rights(of: principal) else { return }
         try rights.check(.write, lease: lease, in: leasedKeys.reader)
@@ -85,7 +86,7 @@ extension Store {
         try checkIndirect(lease: lease, rights)
     }
 
-    /// Fails unless the caller is root, or asks about themselves.
+    /// Fails unless the user is root or the user being queried.
     public func checkQuestion(aboutUser name: [UInt8], by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled, let rights = try self.rights(of: principal), rights.name != name else {
             return
@@ -93,7 +94,7 @@ extension Store {
         try rights.checkRoot()
     }
 
-    /// Fails unless the caller is root, or has the role that is asked about.
+    /// Fails unless the user is root or has the role being queried.
     public func checkQuestion(aboutRole name: [UInt8], by principal: Principal?) throws(EtcdError) {
         guard isAuthEnabled, let rights = try self.rights(of: principal), !rights.has(role: name)
         else { return }

@@ -1,32 +1,35 @@
 import ByteCoding
 
-/// Who made a change, when and why, as far as that is known. For people to read: no rule depends on it.
+/// The author, time and reason of a change, where known. It is informational: correctness does not
+/// depend on it.
 public struct ChangeNote: Equatable, Sendable {
-    /// When the leader took it, in milliseconds since 1970; 0 if nobody knows.
+    /// The leader's timestamp, in milliseconds since 1970; 0 if unknown.
     public var time: UInt64 = 0
-    /// The user; empty while users don't count.
+    /// The user name; empty while authentication is disabled.
     public var user: [UInt8] = []
-    /// Where the caller was.
+    /// The client's address.
     public var address: [UInt8] = []
-    /// Why, as the caller put it.
+    /// The reason that the client gave.
     public var reason: [UInt8] = []
-    /// Whether an application or an expiring lease made the change. Recorded from cluster version 6.
+    /// Whether an application or an expiring lease made the change. Recorded from cluster version
+    /// 6.
     public var isAutomatic = false
 
     /// The bit of the stored time that holds `isAutomatic`.
     private static let automaticBit: UInt64 = 1 << 63
 
-    /// A note that says nothing.
+    /// Creates an empty note.
     public init() {}
 
-    /// What an entry says of its change.
+    /// Creates a note from an entry's envelope.
     init(of envelope: Envelope) {
         let extras = EntryExtras(decoding: envelope.extras)
         (time, user) = (envelope.time, [UInt8](envelope.user))
         (address, reason) = (extras.address, extras.reason ?? [])
     }
 
-    /// Time u64, then user, address and reason, each with its length (u16) in front.
+    /// Appends the time as u64, then the user, address and reason, each prefixed with its length
+    /// u16.
     func append(to bytes: inout [UInt8]) {
         bytes.append(littleEndian: isAutomatic ? time | Self.automaticBit : time)
         for part in [user, address, reason] {

@@ -6,19 +6,20 @@ struct ChangePage {
     struct Limits {
         var changes = 1_000
         var bytes = 1 << 20
-        /// Tree searches. A page that uses them up may be empty and still have a successor.
+        /// The number of tree searches. A page that exhausts them may be empty and still have a
+        /// successor.
         var searches = 10_000
         var ranges = 16
     }
 
     /// Each change, with the version that it replaced if that is retained.
     var items: [(change: KeptChange, replaced: KeyValue?)] = []
-    /// Where the next page starts; nil after the last one. It never names an unreadable key.
+    /// The start of the next page, or nil on the last page. It never reveals an unreadable key.
     var next: (revision: Int64, key: ArraySlice<UInt8>)?
 }
 
 extension Store {
-    /// Lists the retained changes of the requested keys that the caller may read.
+    /// Lists the retained changes of the requested keys that the user may read.
     func changePage(
         _ request: ChangesRequest, by principal: Principal?,
         limits: ChangePage.Limits = ChangePage.Limits()
@@ -46,7 +47,7 @@ extension Store {
 private struct ChangeScan {
     let kept: KeptHistory
     let keys: RangeUnion
-    /// What is left of them.
+    /// The remaining budget of the request.
     var limits: ChangePage.Limits
     var page = ChangePage()
 

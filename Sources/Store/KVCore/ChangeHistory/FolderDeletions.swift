@@ -1,23 +1,24 @@
 import ByteCoding
 
-/// When something was last deleted in each folder that isn't kept: a key of which there is no trace wasn't there
-/// since.
+/// For each key prefix, the revision of the last deletion that the change history did not record. A
+/// key without any record has not existed since that revision.
 ///
-/// A compaction takes the traces of deleted keys away. Without this nobody could tell later whether a new key
-/// was there before, and going back would have to leave it. Folders are told apart by a hash; where two have
-/// the same, the later deletion counts for both.
+/// Compaction removes tombstones. Without this table, a rollback could not determine whether a new
+/// key had existed before, and would have to leave it. A prefix is the key up to its last slash.
+/// Prefixes are hashed into buckets; on a collision, the later deletion applies to both.
 struct FolderDeletions: Equatable, Sendable {
     private static let placeCount = 1_024
 
-    /// What was deleted up to this revision wasn't counted.
+    /// The revision up to which deletions were not tracked.
     private var beginning: Int64 = 0
-    /// By the hash of the folder; empty until something is deleted.
+    /// The revision of the last deletion per bucket; empty until a key is deleted.
     private var revisions: [Int64] = []
 
-    /// A count that begins behind a revision.
+    /// Creates a table that tracks the deletions after a revision.
     init(since revision: Int64 = 0) { beginning = revision }
 
-    /// The newest revision at which a key of this folder was deleted; 0 if that never happened.
+    /// Returns the newest revision at which a key with the same prefix may have been deleted; 0 if
+    /// none was.
     func last(near key: UnsafeRawBufferPointer) -> Int64 {
         max(beginning, revisions.isEmpty ? 0 : revisions[Self.place(of: key)])
     }
@@ -27,7 +28,7 @@ struct FolderDeletions: Equatable, Sendable {
         revisions[Self.place(of: key)] = revision
     }
 
-    /// FNV-1a of all up to the last slash.
+    /// Returns a key's bucket, from the FNV-1a hash of its bytes before the last slash.
     private static func place(of key: UnsafeRawBufferPointer) -> Int {
         let end = key.lastIndex(of: UInt8(ascii: "/")) ?? 0
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
@@ -53,7 +54,7 @@ struct FolderDeletions: Equatable, Sendable {
             (place: Int(try reader.integer(UInt32.self)), revision: try reader.integer(Int64.self))
         }
         guard beginning >= 0, known.allSatisfy({ $0.place < Self.placeCount && $0.revision > 0 })
-        else { throw MalformedBytes("a deletion is out of bounds") }
+        else { throw MalformedBytes("a deletion record is out of bounds") }
         if known.isEmpty { return }
         revisions = Array(repeating: 0, count: Self.placeCount)
         for (place, revision) in known { revisions[place] = revision }

@@ -1,33 +1,34 @@
 import ByteCoding
 import EtcdWire
 
-/// A change of a key that is kept beyond compactions, with who made it.
+/// One change of a key in the change history, with its author. It survives compaction.
 public struct KeptChange: Sendable {
-    /// The key.
+    /// The key that changed.
     public let key: [UInt8]
     /// The value; empty for a deletion.
     public let value: [UInt8]
     /// Revisions, version (0 for a deletion) and lease.
     public let numbers: KeyValueNumbers
-    /// Who made it, when and why.
+    /// The author, time and reason.
     public let note: ChangeNote
-    /// The revision of what it replaced, a deletion included: 0 if nothing was known before, −1 if changes
-    /// in between weren't kept.
+    /// The revision of the replaced version, which may be a deletion. It is 0 if no earlier version
+    /// is known, and −1 if intermediate changes were not retained.
     public let previousRevision: Int64
-    /// What it replaced, if that isn't kept itself.
+    /// The replaced key-value, unless it has its own record.
     public let before: KeyValue?
 
     /// Whether the key was deleted.
     public var isDeletion: Bool { numbers.version == 0 }
 
-    /// What `previousRevision` says if changes are missing in front of this one.
+    /// The value of `previousRevision` if the changes before this one were not retained.
     public static let unknownRevision: Int64 = -1
 
     init(_ record: VersionStorage) {
         key = record.withKey(KeptPlace.key)
         numbers = record.numbers
         guard let content = record.withValue({ try? Content($0) }) else {
-            preconditionFailure("a record is checked when it is loaded")
+            preconditionFailure(
+                "a change history record is malformed although it was checked on load")
         }
         (note, previousRevision, value) = (content.note, content.previousRevision, content.value)
         before = content.before.map { [key] in
@@ -35,8 +36,11 @@ public struct KeptChange: Sendable {
         }
     }
 
-    /// What a record's value holds: the revision of what the change replaced i64, its numbers as four i64 and
-    /// its value as text, all of them 0 or empty if that is kept itself, the note, and the value.
+    /// The decoded value of a record.
+    ///
+    /// Layout: the previous revision i64; the replaced version's numbers as four i64 and its
+    /// length-prefixed value, all 0 or empty if that version has its own record; the note; the new
+    /// value.
     struct Content {
         var previousRevision: Int64
         var before: (numbers: KeyValueNumbers, value: [UInt8])?
@@ -72,7 +76,8 @@ public struct KeptChange: Sendable {
         }
     }
 
-    /// The form in which a change is kept: a version whose key says which key and revision it is.
+    /// Creates the stored form of a change: a version whose key encodes the changed key and
+    /// revision.
     static func record(of version: VersionStorage, _ content: Content) -> VersionStorage {
         var content = content
         content.value = version.withValue { [UInt8]($0) }
@@ -80,8 +85,8 @@ public struct KeptChange: Sendable {
             .withUnsafeBytes { make(at: $0, like: version, content) }
     }
 
-    /// The record of a change with what it replaced, which was kept itself until now; nil if it replaced a
-    /// deletion, or something else.
+    /// Returns a copy of `record` that embeds the version it replaced, whose own record is about to
+    /// be removed. Returns nil if `replaced` is a deletion or not the direct predecessor.
     static func record(
         _ record: VersionStorage, replacing replaced: VersionStorage
     ) -> VersionStorage? {
@@ -107,10 +112,11 @@ public struct KeptChange: Sendable {
     }
 }
 
-/// Where a kept change stands: by key, each key's newest first.
+/// The encoding of record keys, which sorts changes by key and then newest first.
 ///
-/// The key with every 0 followed by 255, so that none is the beginning of another; 0 and 1, which no key so
-/// written holds; the revision's complement, big-endian.
+/// A record key has three parts: the key with each 0 byte followed by 255; the terminator 0, 1,
+/// which no escaped key contains, so that no key is a prefix of another; and the complement of the
+/// revision, big-endian.
 enum KeptPlace {
     private static let end: [UInt8] = [0, 1]
 
@@ -126,7 +132,7 @@ enum KeptPlace {
 
     static func escaped(_ key: ArraySlice<UInt8>) -> [UInt8] { key.withUnsafeBytes(escaped) }
 
-    /// What all changes of a key begin with.
+    /// Returns the prefix of all record keys of a key.
     static func beginning(_ key: UnsafeRawBufferPointer) -> [UInt8] { escaped(key) + end }
 
     static func of(_ key: UnsafeRawBufferPointer, at revision: Int64) -> [UInt8] {
@@ -135,12 +141,12 @@ enum KeptPlace {
         return bytes
     }
 
-    /// What the places of all changes of the same key begin with.
+    /// Strips the revision from a record key, leaving the prefix of all records of the same key.
     static func start(ofPlace place: UnsafeRawBufferPointer) -> [UInt8] {
         Array(place.dropLast(8))
     }
 
-    /// The places of all changes of a range.
+    /// Returns the range of record keys for a range of keys.
     static func range(_ range: KeyRange) -> KeyRange {
         let start = escaped(range.start)
         switch range.bound {
@@ -150,7 +156,7 @@ enum KeptPlace {
         }
     }
 
-    /// The key that a place is of. Anything else than a place gives some bytes.
+    /// Decodes the key from a record key. Invalid input yields arbitrary bytes.
     static func key(_ place: UnsafeRawBufferPointer) -> [UInt8] {
         var key: [UInt8] = []
         var isBehindZero = false

@@ -7,31 +7,33 @@ enum RevisionOrder: TreeOrder {
     static func lead(of version: VersionStorage) -> Int64 { version.modRevision }
 }
 
-/// How many versions of a key may be kept.
+/// The limits on how many versions of a key the change history retains.
 public enum KeptVersions {
-    /// What `ReservedKeys.history` may hold: no less than is kept of people's changes, among which they are.
+    /// The valid values under `ReservedKeys.history`. The minimum is the default for manual
+    /// changes, which share the limit with automatic ones.
     public static let allowed = 50...1_000
 }
 
-/// Changes that are kept beyond compactions, for people: who changed what, when and why.
+/// The change history: the author, time and reason of changes, retained beyond compaction.
 ///
-/// Each is a copy, so that what it takes is what it says, whatever becomes of the map's own history.
+/// Each record is a copy, so its accounted size is its real memory use, independent of the store's
+/// revision history.
 struct KeptHistory {
-    /// The part of the quota that they may take, beside what the quota counts.
+    /// The history's budget is the quota divided by this number, in addition to the quota.
     static let shareOfQuota: UInt64 = 10
 
     private(set) var byKey = KeyTree<KeyOrder>()
     private(set) var byRevision = KeyTree<RevisionOrder>()
-    /// What all records take, as the quota counts.
+    /// The logical size of all records, measured as for the quota.
     private(set) var byteCount: UInt64 = 0
-    /// Older changes than this revision may be gone, for their age or for want of space.
+    /// Changes before this revision may have been removed, because of their age or the size budget.
     private(set) var beginning: Int64 = 0
 
     var count: Int { byKey.count }
 
     init() {}
 
-    /// An empty history that begins at this revision.
+    /// Creates an empty history that begins at this revision.
     init(beginning: Int64) { self.beginning = beginning }
 
     /// A copy for `Store.fork`.
@@ -40,13 +42,14 @@ struct KeptHistory {
         return self
     }
 
-    /// Whether more than `limit` changes are from this revision or older. The tree's counts cannot
-    /// tell, because they omit deletions.
+    /// Returns whether more than `limit` changes are from this revision or older. The tree's counts
+    /// are of no use here, because they omit deletions.
     func hasMore(than limit: Int, through revision: Int64) -> Bool {
         hasMore(than: limit) { $0.modRevision <= revision }
     }
 
-    /// Whether freeing so many bytes removes more than `limit` changes. Only whole revisions are removed.
+    /// Returns whether freeing `bytes` removes more than `limit` changes. Only whole revisions are
+    /// removed.
     func hasMore(than limit: Int, inOldestBytes bytes: UInt64) -> Bool {
         var (freed, revision): (UInt64, Int64) = (0, 0)
         return hasMore(than: limit) { record in
@@ -55,7 +58,8 @@ struct KeptHistory {
         }
     }
 
-    /// Whether a condition holds for more than `limit` changes in a row, from the oldest on.
+    /// Returns whether a condition holds for more than `limit` consecutive changes, starting at the
+    /// oldest.
     private func hasMore(than limit: Int, while holds: (VersionStorage) -> Bool) -> Bool {
         guard count > limit else { return false }
         var found: Int = 0
@@ -68,7 +72,7 @@ struct KeptHistory {
         return found > limit
     }
 
-    /// The newest kept change of a key.
+    /// Returns the newest record of a version's key.
     func newest(of version: VersionStorage) -> VersionStorage? {
         var newest: VersionStorage?
         visit(recordsOf: version) {
@@ -78,7 +82,7 @@ struct KeptHistory {
         return newest
     }
 
-    /// Visits the kept changes of a version's key, newest first.
+    /// Visits the records of a version's key, newest first.
     private func visit(recordsOf version: VersionStorage, _ visit: (VersionStorage) -> Bool) {
         version.withKey(KeptPlace.beginning).withUnsafeBytes { beginning in
             byKey.reader.scan(from: TreePosition(lead: 0, bytes: beginning)) { record in
@@ -87,7 +91,7 @@ struct KeptHistory {
         }
     }
 
-    /// Adds a record, unless there is one of this change.
+    /// Adds a record, unless this change already has one.
     mutating func add(_ record: VersionStorage) {
         guard record.withKey({ byKey.find($0) }) == nil else { return }
         byKey.upsert(record)
@@ -95,7 +99,8 @@ struct KeptHistory {
         byteCount += record.logicalBytes
     }
 
-    /// Lets go of a change. The next one of its key takes over what it replaced: that is wanted back for as long.
+    /// Removes a record. The key's next record embeds its value, so that the next change can be
+    /// reverted for as long as it is retained.
     private mutating func remove(_ record: VersionStorage) {
         if let next = newer(than: record), let whole = KeptChange.record(next, replacing: record) {
             byKey.upsert(whole)
@@ -111,8 +116,8 @@ struct KeptHistory {
         byteCount -= record.logicalBytes
     }
 
-    /// Removes all records of a key, without handing their values to a neighbour, and returns them
-    /// newest first.
+    /// Removes all records of a key without embedding their values in newer records, and returns
+    /// them newest first.
     mutating func removeAll(ofKey key: ArraySlice<UInt8>) -> [VersionStorage] {
         var records: [VersionStorage] = []
         byKey.reader.scan(KeptPlace.range(KeyRange(key: key, rangeEnd: []))) {
@@ -134,7 +139,7 @@ struct KeptHistory {
             key: change.key[...], value: KeptChange(record).value[...], numbers: record.numbers)
     }
 
-    /// The kept change of the same key that follows this one.
+    /// Returns the next newer record of the same key.
     private func newer(than record: VersionStorage) -> VersionStorage? {
         var newer: VersionStorage?
         record.withKey(KeptPlace.start(ofPlace:)).withUnsafeBytes { beginning in
@@ -147,7 +152,7 @@ struct KeptHistory {
         return newer
     }
 
-    /// Lets go of a key's oldest changes beyond so many.
+    /// Removes a key's oldest records until at most `limit` remain.
     mutating func trim(recordsOf version: VersionStorage, to limit: Int) {
         var (seen, surplus) = (0, [VersionStorage]())
         visit(recordsOf: version) { record in
@@ -160,14 +165,14 @@ struct KeptHistory {
         for record in surplus { remove(record) }
     }
 
-    /// Lets go of the oldest changes until the rest takes no more than so many bytes.
+    /// Removes the oldest revisions until the history takes at most `limit` bytes.
     mutating func trim(toBytes limit: UInt64) {
         guard byteCount > limit else { return }
         Bound.keptBytes.reached()
         while byteCount > limit, let oldest = first(from: 0) { forget(through: oldest.modRevision) }
     }
 
-    /// The oldest change that was made at a revision or later.
+    /// Returns the oldest record at or after a revision.
     func first(from revision: Int64) -> VersionStorage? {
         var first: VersionStorage?
         let start = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -178,7 +183,8 @@ struct KeptHistory {
         return first
     }
 
-    /// The newest of these revisions without a change that was made after a time.
+    /// Returns the newest revision in a range that precedes every recorded change made after
+    /// `time`.
     func revision(at time: UInt64, within revisions: ClosedRange<Int64>) -> Int64 {
         var (start, end) = (revisions.lowerBound + 1, revisions.upperBound + 1)
         var newest = revisions.upperBound
@@ -197,7 +203,7 @@ struct KeptHistory {
         return newest
     }
 
-    /// Lets go of all changes up to a revision.
+    /// Removes all records up to and including a revision.
     mutating func forget(through revision: Int64) {
         while let oldest = first(from: 0), oldest.modRevision <= revision { remove(oldest) }
         beginning = max(beginning, revision + 1)
@@ -208,7 +214,7 @@ struct KeptHistory {
     }
 }
 
-/// The kept history as it was at one moment.
+/// An immutable view of the change history at one point in time.
 struct KeptHistoryView: Sendable {
     let tree: TreeView<KeyOrder>
     let beginning: Int64

@@ -3,7 +3,7 @@ import ByteCoding
 // Blocks 8 to 10 of a snapshot (`SnapshotFormat`).
 
 extension MemoryView {
-    /// Appends what is small.
+    /// Appends the small parts: everything except the change records and the pending last wills.
     func append(to bytes: inout [UInt8]) {
         bytes.append(littleEndian: kept.beginning)
         bytes.append(littleEndian: ruleDeletion)
@@ -14,19 +14,19 @@ extension MemoryView {
     }
 }
 
-/// Writes last wills, which hold all that would be put back, in pieces.
+/// Encodes last wills in blocks, because they hold all values that a revert would restore.
 struct LastWillEncoder {
     private static let willMark: UInt8 = 0
     private static let changeMark: UInt8 = 1
 
     private let wills: [(lease: Int64, will: LastWill)]
-    /// The will that is next, and how many of the one before's changes are written.
+    /// The index of the next will, and the number of the previous will's changes already written.
     private var next = 0
     private var changeCount = 0
 
     init(_ table: WillTable) { wills = table.sorted }
 
-    /// Appends items until they have so many bytes; false if there is nothing left.
+    /// Appends items until they take `blockBytes`. Returns false if none were left.
     mutating func append(to bytes: inout [UInt8], _ blockBytes: Int) -> Bool {
         let (start, limit) = (bytes.count, bytes.count + blockBytes)
         while bytes.count < limit {
@@ -51,7 +51,7 @@ struct LastWillEncoder {
 
     enum Item {
         case will(lease: Int64, LastWill)
-        /// Of the last will before it.
+        /// An unconfirmed change of the preceding last will.
         case change(ProvisionalChange)
     }
 
@@ -106,7 +106,7 @@ extension EndedWill {
         lease = try reader.integer()
         note = try ChangeNote(&reader)
         guard let outcome = Outcome(rawValue: try reader.integer()) else {
-            throw MalformedBytes("a will ended in an unknown way")
+            throw MalformedBytes("a last will has an unknown outcome")
         }
         self.outcome = outcome
         time = try reader.integer()
@@ -121,8 +121,8 @@ extension EndedWill {
 }
 
 extension KeptHistoryView {
-    /// Appends the changes behind a place until they have so many bytes; returns the last one's place, nil if
-    /// there is nothing left.
+    /// Appends the records after `last` until they take `blockBytes`. Returns the key of the last
+    /// record appended, or nil if none were left.
     func append(to bytes: inout [UInt8], after last: [UInt8]?, _ blockBytes: Int) -> [UInt8]? {
         let limit = bytes.count + blockBytes
         var place: [UInt8]?
@@ -153,7 +153,7 @@ extension VersionStorage {
     }
 }
 
-/// What a snapshot says of a store's memory.
+/// The change history, last wills and related state that have been decoded from a snapshot.
 struct LoadedMemory {
     private(set) var kept = KeptHistory()
     private(set) var wills = WillTable()
@@ -176,7 +176,9 @@ struct LoadedMemory {
         let ended = try reader.list(elementBytes: 51) { reader throws(MalformedBytes) in
             try EndedWill(&reader)
         }
-        guard ended.count <= EndedWill.limit else { throw MalformedBytes("too many wills ended") }
+        guard ended.count <= EndedWill.limit else {
+            throw MalformedBytes("too many ended last wills")
+        }
         wills = WillTable(ended: ended)
         deletions = try FolderDeletions(&reader)
     }
@@ -195,17 +197,18 @@ struct LoadedMemory {
         }
     }
 
-    /// Behind all that belongs to a will: the next one or the end of the snapshot shows that.
+    /// Stores the last will being loaded. Call this at the next will and at the end of the
+    /// snapshot, when all of its changes have been read.
     mutating func finishWill() throws(MalformedBytes) {
         guard let (lease, will) = lastWill else { return }
         guard wills[lease] == nil,
             will.changes.allSatisfy({ wills.lease(ofChanged: $0.key) == nil })
-        else { throw MalformedBytes("last wills contradict each other") }
+        else { throw MalformedBytes("two last wills have the same lease or key") }
         wills[lease] = will
         lastWill = nil
     }
 
-    /// Loads the changes of one block.
+    /// Loads the change history records of one block.
     mutating func loadKept(
         _ reader: inout ByteReader, upTo revision: Int64
     ) throws(MalformedBytes) {
@@ -219,10 +222,10 @@ struct LoadedMemory {
             guard mod > 1, mod <= revision, place.count > 10,
                 KeptPlace.key(place).withUnsafeBytes({ KeptPlace.of($0, at: mod) })
                     .elementsEqual(place)
-            else { throw MalformedBytes("a kept change has no place") }
+            else { throw MalformedBytes("a change history record has an invalid key") }
             _ = try KeptChange.Content(value)
             if let last, last.withKey({ compareBytes($0, place) }) >= 0 {
-                throw MalformedBytes("kept changes are not in order")
+                throw MalformedBytes("the change history records are not in order")
             }
             let record = VersionStorage.make(
                 createRevision: create, modRevision: mod, version: version, lease: lease,

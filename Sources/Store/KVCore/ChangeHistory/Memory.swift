@@ -1,10 +1,11 @@
 import EtcdWire
 import PrefixMap
 
-/// What a store remembers beside its keys: how some of them were, what becomes of leases that end, and what
-/// its reserved keys say. Behind one reference, which is all that a store without it carries along.
+/// A store's state besides its keys: the change history, the last wills, and a cache of the
+/// reserved keys. It is a class, so that a store which uses none of these carries only one
+/// reference.
 ///
-/// It belongs to its store alone, and what views share of it never changes.
+/// Only its store mutates it, and the parts that views share never change.
 @usableFromInline final class Memory {
     @exclusivity(unchecked) var kept = KeptHistory()
     @exclusivity(unchecked) var times = TimeMarks() {
@@ -16,21 +17,22 @@ import PrefixMap
             look()
         }
     }
-    /// Until when keys may have been there that have left no trace.
+    /// The last unrecorded deletion for each key prefix.
     @exclusivity(unchecked) var deletions = FolderDeletions()
-    /// Whether the entry that is being applied has deleted something.
+    /// Whether the entry being applied has deleted a key.
     @exclusivity(unchecked) var hasNewDeletions = false
-    /// How many versions are kept of keys that programs write, by what these begin with.
+    /// The key prefixes whose automatic changes are retained, with the number of versions per key.
     @exclusivity(unchecked) var keptPrefixes = PrefixMap<Int>() {
         didSet { look() }
     }
-    /// When the rule for the keys with a prefix was changed last.
+    /// The revision at which the validation rule of each key prefix last changed.
     @exclusivity(unchecked) var rules = PrefixMap<Int64>() {
         didSet { hasRules = !rules.isEmpty }
     }
-    /// The revision at which a rule was taken away last: keys may have had another one since.
+    /// The revision of the last deletion of a validation rule, after which another rule may apply
+    /// to its keys.
     @exclusivity(unchecked) var ruleDeletion: Int64 = 0
-    /// Whether a reserved key has changed since these two were read.
+    /// Whether a reserved key has changed since `keptPrefixes` and `rules` were read.
     @exclusivity(unchecked) var isOutdated = false {
         didSet { look() }
     }
@@ -49,17 +51,18 @@ import PrefixMap
         wantsAllChanges = isOutdated || !keptPrefixes.isEmpty || !wills.changedKeys.isEmpty
     }
 
-    // What each put asks, a byte or a number each: whoever has none of this pays no more for it.
-    /// Whether each change has to be looked at, whoever made it.
+    // Every put reads these, so they are cached as scalars. A store that uses none of these
+    // features pays only for reading them.
+    /// Whether automatic changes must be examined too, not only manual ones.
     @exclusivity(unchecked) private(set) var wantsAllChanges = false
-    /// Whether the values of some keys have rules.
+    /// Whether any validation rule exists.
     @exclusivity(unchecked) @usableFromInline final var hasRules = false
-    /// Changes at these times need no mark.
+    /// The timestamps for which a change needs no new time mark.
     @exclusivity(unchecked) private(set) var markedTimes = TimeMarks.Covered()
-    /// What last wills count towards the quota.
+    /// The quota used by last wills.
     @exclusivity(unchecked) private(set) var willBytes: UInt64 = 0
 
-    /// A reserved key changes: what these say is read again if it is one of those that the members go by.
+    /// Invalidates the cache if the changed key is a validation rule or a retention setting.
     @inline(never) func noteReservedKey(_ version: VersionStorage) {
         version.withKey { key in
             if key.starts(with: ReservedKeys.rules) || key.starts(with: ReservedKeys.history) {
@@ -68,11 +71,11 @@ import PrefixMap
         }
     }
 
-    /// How often they were read.
+    /// The number of times that the reserved keys have been read.
     @exclusivity(unchecked) var readCount = 0
 }
 
-/// What a view shares.
+/// The immutable parts of `Memory` that a `StoreView` shares.
 struct MemoryView: Sendable {
     let kept: KeptHistoryView
     let wills: WillTable
@@ -82,10 +85,11 @@ struct MemoryView: Sendable {
 }
 
 extension VersionStorage {
-    /// Whether the key is one of those in which the cluster keeps what it goes by.
+    /// Whether the key is under `ReservedKeys.start`.
     @inline(__always) var isReserved: Bool {
         withUnsafeMutablePointers { header, elements in
-            // `ReservedKeys.start` as it stands in memory. In bounds: the key is longer.
+            // Compare with `ReservedKeys.start` as one word. The load is in bounds, because the key
+            // is longer.
             header.pointee.keyLength > 8
                 && UnsafeRawPointer(elements).loadUnaligned(as: UInt64.self)
                     == UInt64(bigEndian: 0x6d61_7274_6c65_742f)

@@ -1,31 +1,32 @@
 import EtcdWire
 
 extension EtcdError {
-    /// A lease has nothing that would happen at its end.
+    /// The lease has neither unconfirmed changes nor a last will.
     public static let withoutWill = EtcdError(
         code: .notFound,
         message: """
-            martlet: nothing waits for this lease: it was confirmed, or never had a last will
+            martlet: this lease has no unconfirmed change or last will; it was already confirmed, \
+            or never had one
             """)
 
-    /// More changes than can be taken back at once.
+    /// A confirmed commit has more changes than one entry can revert.
     public static func tooManyChanges(limit: Int) -> EtcdError {
         EtcdError(
             code: .invalidArgument,
             message: """
-                martlet: at most \(limit) keys can wait for one confirmation; change fewer at a time, or \
-                without it
+                martlet: a confirmed commit can change at most \(limit) keys; change fewer at a \
+                time, or write without confirmation
                 """)
     }
 
-    /// A key that is to be changed provisionally is so already.
+    /// The key already has an unconfirmed change.
     public static func changeIsWaiting(key: [UInt8], lease: Int64) -> EtcdError {
         let id = leaseText(lease)
         return EtcdError(
             code: .failedPrecondition,
             message: """
-                martlet: a change of \(String(decoding: key, as: UTF8.self)) waits for its confirmation \
-                already; first confirm it (kvctl confirm \(id)) or take it back \
+                martlet: \(String(decoding: key, as: UTF8.self)) already has an unconfirmed \
+                change; first confirm it (kvctl confirm \(id)) or revert it \
                 (kvctl confirm \(id) --take-back)
                 """)
     }
@@ -37,13 +38,13 @@ extension EtcdError {
             message: "martlet: a request for changes can name at most \(limit) key ranges")
     }
 
-    /// The member that took a value didn't know its rule yet.
+    /// The key's validation rule changed after the receiving member had validated the value.
     static func ruleChanged(for key: ArraySlice<UInt8>) -> EtcdError {
         EtcdError(
             code: .aborted,
             message: """
-                martlet: the rule for \(String(decoding: key, as: UTF8.self)) changed while the write was on \
-                its way, and nothing was written; try again
+                martlet: the validation rule for \(String(decoding: key, as: UTF8.self)) changed \
+                while the write was in progress, and nothing was written; try again
                 """)
     }
 }

@@ -5,7 +5,7 @@ extension ChangeNote {
         let message = WireWriter.beginMessage(field, to: &out)
         WireWriter.appendUInt64(1, time, to: &out)
         for (field, text) in [(UInt32(2), user), (3, address), (4, reason)] {
-            // As text, so that no client fails at bytes which are none.
+            // Replace invalid UTF-8, which clients would reject in a string field.
             WireWriter.appendString(field, String(decoding: text, as: UTF8.self), to: &out)
         }
         WireWriter.appendBool(5, isAutomatic, to: &out)
@@ -31,11 +31,11 @@ extension KeptChange {
 }
 
 extension Store {
-    /// Kept changes that one answer holds, at most, and about how many bytes.
+    /// The maximum number of changes in one response, and its approximate maximum size.
     private static let answerChanges = 10_000
     private static let answerBytes = 4 << 20
 
-    /// `martletpb.HistoryResponse`.
+    /// Returns the encoded `martletpb.HistoryResponse` for a request.
     public func historyResponse(
         _ request: HistoryRequest, header: ResponseHeader, now: UInt64,
         by principal: Principal? = nil
@@ -60,7 +60,7 @@ extension Store {
         return out
     }
 
-    /// `martletpb.ChangesResponse`.
+    /// Returns the encoded `martletpb.ChangesResponse` for a request.
     public func changesResponse(
         _ request: ChangesRequest, header: ResponseHeader, by principal: Principal?
     ) throws(EtcdError) -> [UInt8] {

@@ -2,37 +2,41 @@ import Bounds
 import EtcdWire
 import PrefixMap
 
-// What people changed, and how it was before, outlives compactions.
+// Recording and querying the change history, which retains manual changes and their previous values
+// beyond compaction.
 
 extension Store {
-    /// Whether the members have agreed to remember anything.
+    /// Whether the cluster version supports the change history, last wills and validation rules.
     public var hasMemory: Bool { rules.version >= ClusterRules.versionWithMemory }
 
-    /// Whether changes of programs are kept as well, for some keys.
+    /// Whether automatic changes are retained too, for some key prefixes.
     public var keepsPrograms: Bool { !memory.keptPrefixes.isEmpty }
 
-    /// What kept changes take, beside what counts towards the quota.
+    /// The size of the change history, which is not charged to the quota.
     public var keptBytes: UInt64 { memory.kept.byteCount }
 
-    // MARK: - Keeping
+    // MARK: - Recording
 
-    /// Notes until when the store had a revision.
+    /// Records that the store had `revision` until `time`.
     @inline(never)
     mutating func markTime(of time: UInt64, over revision: Int64) {
         guard hasMemory else { return }
         memory.times.add(TimeMarks.Mark(time: time, revision: revision))
     }
 
-    /// The revision that the store had at a time, in milliseconds since 1970; 0 if nobody knows any more.
+    /// Returns the store's revision at a time in milliseconds since 1970, or 0 if it is no longer
+    /// known.
     ///
-    /// - Parameter now: the present time, as far as the caller knows.
+    /// - Parameter now: The current time on the caller's clock.
     func revision(at time: UInt64, now: UInt64) -> Int64 {
-        // People's changes have times of their own, and lie closer together than marks may do.
+        // Recorded changes have their own timestamps, which may be more precise than the time
+        // marks.
         memory.times.revisions(at: time, newest: revision, now: now)
             .map { memory.kept.revision(at: time, within: $0) } ?? 0
     }
 
-    /// Looks at what an entry has changed since a revision.
+    /// Updates the reserved key cache, the unconfirmed changes and the change history for the keys
+    /// that an entry changed after `revision`.
     @inline(never)
     mutating func remember(_ entry: ArraySlice<UInt8>, since revision: Int64) {
         if memory.isOutdated { readReservedKeys() }
@@ -51,7 +55,7 @@ extension Store {
         rules.version >= ClusterRules.versionWithPurgeAndDocumentRules
     }
 
-    /// Notes where something was deleted of which no trace will be kept.
+    /// Tracks the deletions after `revision` that the change history has not recorded.
     @inline(never)
     mutating func noteDeletions(since revision: Int64) {
         memory.hasNewDeletions = false
@@ -66,10 +70,11 @@ extension Store {
         }
     }
 
-    /// Keeps the changes since a revision: those of people all, those of programs where somebody asked for it.
+    /// Records the changes after a revision: all manual ones, and automatic ones under a prefix
+    /// with a retention setting.
     ///
-    /// One entry may delete every key there is. It doesn't take the room of all that is kept, nor much of the time
-    /// that all members spend on it.
+    /// One entry may delete every key. The limits here keep it from evicting the whole history, and
+    /// from taking much time on every member.
     mutating func keep(since revision: Int64, isPersonal: Bool, _ note: ChangeNote) {
         let numbers = (history.firstNumber(atOrAfter: revision + 1)..<history.end)
             .prefix(limits.keptChangesAtOnce)
@@ -90,14 +95,16 @@ extension Store {
         memory.kept.trim(toBytes: room)
     }
 
-    /// Keeps a change that has just been made, and what it replaced: people want that back.
+    /// Records a change that was just made, with the value that it replaced so that it can be
+    /// reverted.
     private mutating func keep(
         _ version: VersionStorage, _ note: ChangeNote, withReplaced hasRoom: Bool
     ) {
         let newest = memory.kept.newest(of: version)
-        // A change that a last will made is kept already.
+        // A change that a last will made has already been recorded.
         guard newest?.modRevision != version.modRevision else { return }
-        // Whether a deletion that is compacted is still in memory tells how far trimming came.
+        // Ignore a compacted tombstone: whether it is still in memory depends on this member's
+        // trimming.
         let replaced = version.previous.flatMap { reader.isRetained($0) ? $0 : nil }
         let previous: Int64
         if let replaced {
@@ -105,7 +112,8 @@ extension Store {
         } else if let newest, !newest.isTombstone {
             previous = KeptChange.unknownRevision
         } else {
-            // What was there and gone before the last compaction has left no trace but this.
+            // For a key deleted before the last compaction, the prefix's last deletion is the only
+            // trace.
             let gone = version.withKey { memory.deletions.last(near: $0) }
             previous = max(newest?.modRevision ?? 0, min(gone, compactedRevision), 0)
         }
@@ -121,7 +129,8 @@ extension Store {
         hasher.combine(record)
     }
 
-    /// The kept changes of a range, by key, each key's newest first, and whether there are more.
+    /// Returns the retained changes of a range, by key and then newest first, and whether there are
+    /// more.
     public func keptChanges(
         _ request: HistoryRequest, limit: Int, maximumBytes: Int, by principal: Principal? = nil
     ) throws(EtcdError) -> (changes: [KeptChange], more: Bool) {
@@ -149,14 +158,15 @@ extension Store {
         return (changes, more)
     }
 
-    /// Older changes than this revision may be gone from what is kept.
+    /// The revision before which changes may have been removed from the change history.
     public var keptBeginning: Int64 { memory.kept.beginning }
 
-    /// The newest revision whose kept changes are older than a time; nil if there are none.
+    /// Returns the newest revision whose retained changes are older than `time`, or nil if there is
+    /// none.
     ///
     /// - Parameters:
-    ///   - now: the present time.
-    ///   - milliseconds: goes on by no more than this at once from the oldest one.
+    ///   - now: The current time.
+    ///   - milliseconds: The maximum time span after the oldest change that one call covers.
     public func outdatedRevision(
         before time: UInt64, now: UInt64, atOnce milliseconds: UInt64
     ) -> Int64? {

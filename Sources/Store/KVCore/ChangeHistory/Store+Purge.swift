@@ -17,7 +17,8 @@ extension Store {
         return purge(key[...]) + purge(staged[...])
     }
 
-    /// A pending confirmation holds the old value, and its revert would write it back.
+    /// Fails if the key has an unconfirmed change, which holds the old value and would write it
+    /// back on a revert.
     @inline(never)
     private func checkNotPending(_ key: [UInt8]) throws(EtcdError) {
         guard let lease = memory.wills.lease(ofChanged: key) else { return }
@@ -35,7 +36,8 @@ extension Store {
                 memory.deletions.note(key, at: revision)
             }
         }
-        // The record of the current value reveals nothing that a read does not, and names its author.
+        // The record of the current value reveals nothing that a read does not, and names its
+        // author.
         if let version = current(key), let newest = changes.first,
             newest.numbers.modRevision == version.modRevision
         {

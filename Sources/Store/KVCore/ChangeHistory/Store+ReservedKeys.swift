@@ -1,26 +1,26 @@
 import EtcdWire
 import PrefixMap
 
-// Ordinary keys in which the cluster keeps what it goes by: rules for values, and which changes are kept.
+// The reserved keys that configure the store: validation rules, and change history retention.
 
-/// Tells whether reserved keys may have changed since somebody read them.
+/// A token that shows whether the reserved keys may have changed since it was taken.
 public struct ReservedKeysState: Equatable, Sendable {
     fileprivate let store: ObjectIdentifier
     fileprivate let readCount: Int
 }
 
-/// The rules for values as they are stored.
+/// The unparsed validation rules of a store.
 public struct StoredRules: Sendable {
-    /// Which keys they hold for, and what they say.
+    /// Each rule's key prefix and text.
     public var rules: [(prefix: [UInt8], text: [UInt8])] = []
-    /// When one of them changed last, or was taken away.
+    /// The revision at which a rule was last changed or deleted.
     public var revision: Int64 = 0
     /// Whether the cluster version permits the rules that release `71f2882` cannot read.
     public var allowsExtendedRules: Bool = false
 }
 
 extension Store {
-    /// Whether the values of some keys have rules.
+    /// Whether any validation rule exists.
     @inlinable public var hasValueRules: Bool { memory.hasRules }
 
     /// Whether all members can read exact rules, document rules and older JSON Schema drafts.
@@ -28,12 +28,12 @@ extension Store {
         rules.version >= ClusterRules.versionWithPurgeAndDocumentRules
     }
 
-    /// Becomes another when a reserved key changes, or the store.
+    /// A token that changes when a rule or retention setting changes, or the store is replaced.
     public var reservedKeysState: ReservedKeysState {
         ReservedKeysState(store: ObjectIdentifier(memory), readCount: memory.readCount)
     }
 
-    /// Reads which changes are kept and which values have rules.
+    /// Reloads the cached retention settings and validation rule revisions.
     mutating func readReservedKeys() {
         memory.isOutdated = false
         memory.readCount += 1
@@ -60,7 +60,7 @@ extension Store {
     }
 
     private func visit(below start: [UInt8], _ visit: ([UInt8], VersionStorage) -> Void) {
-        // No reserved key ends with 255.
+        // No reserved prefix ends with the byte 255.
         let end = start.dropLast() + [start[start.count - 1] + 1]
         reader.visit(KeyRange(key: start[...], rangeEnd: end[...]), at: .max) { version in
             visit(version.withKey { Array($0.dropFirst(start.count)) }, version)
@@ -68,7 +68,7 @@ extension Store {
         }
     }
 
-    /// The rules as they are stored.
+    /// Returns the unparsed validation rules.
     public func storedRules() -> StoredRules {
         var stored = StoredRules(
             revision: memory.ruleDeletion, allowsExtendedRules: allowsExtendedRules)
@@ -80,8 +80,9 @@ extension Store {
         return stored
     }
 
-    /// Fails for a value whose rule is newer than those that it was checked with by the member that took it. Who may
-    /// not write hears that, and nothing of rules.
+    /// Fails if the key's validation rule is newer than the rules that the receiving member checked
+    /// the value against. A permission error takes precedence, so that an unauthorized client
+    /// learns nothing about the rules.
     func checkRules(
         of entry: ArraySlice<UInt8>, _ request: PutRequest, _ rights: Rights?
     ) throws(EtcdError) {
@@ -94,7 +95,8 @@ extension Store {
         }
     }
 
-    /// The same for each put of a transaction, whichever branch runs.
+    /// Fails if any put in either branch has a newer validation rule than the request was checked
+    /// against.
     func checkRules(
         of entry: ArraySlice<UInt8>, _ request: TxnRequest, _ rights: Rights? = nil
     ) throws(EtcdError) {
@@ -118,7 +120,8 @@ extension Store {
         throw .ruleChanged(for: request.key)
     }
 
-    /// When a rule that may apply to a key last changed; nil if there is none.
+    /// Returns the revision at which a rule that may apply to a key last changed, or nil if there
+    /// is none.
     private func lastRuleChange(for key: ArraySlice<UInt8>) -> Int64? {
         guard allowsExtendedRules else { return memory.rules.entry(for: key)?.value }
         // The longest prefix may hold another key's exact rule, and apply does not read rules.

@@ -1,27 +1,28 @@
 import ByteCoding
 
-/// Which revision the store had at a time: times are what people remember. It is known to the second for the last
-/// minutes, and within half a percent of how long ago it was before.
+/// Maps wall clock times to revisions, so that users can query by time. The resolution is one
+/// second for the last minutes, and half a percent of the age for earlier times.
 ///
-/// Marks come in the order of their revisions. Their times come from leaders whose clocks may have been wrong for
-/// a while, so only those are believed that rise together, the most that do, and none that is still to come.
+/// Marks are in revision order. Their times come from leaders, whose clocks may have been wrong for
+/// a while. Lookups therefore ignore marks in the future, and trust only the longest subsequence
+/// with increasing times.
 struct TimeMarks: Sendable {
-    /// So many are kept.
+    /// The maximum number of marks.
     static let limit = 4_096
-    /// Changes that follow one another so fast count as one.
+    /// Changes within this interval share one mark.
     private static let milliseconds: UInt64 = 1_000
-    /// By so much clocks of different members differ without anybody's fault.
+    /// The clock skew between members that is considered normal.
     private static let toleratedMilliseconds: UInt64 = 10_000
-    /// The part of its age by which a mark is apart from the next one, where there are too many.
+    /// Thinning spaces marks at least their age divided by this number apart.
     private static let share: UInt64 = 256
 
-    /// Until this time, in milliseconds since 1970, the store had this revision.
+    /// Records that the store had `revision` until `time`, in milliseconds since 1970.
     struct Mark: Equatable, Sendable {
         let time: UInt64
         let revision: Int64
     }
 
-    /// Times from `start` on, as many as `length` says, which need no mark of their own.
+    /// The interval from `start` to `start + length`, in which changes need no new mark.
     struct Covered: Equatable, Sendable {
         var start: UInt64 = 0
         var length: UInt64 = 0
@@ -29,17 +30,17 @@ struct TimeMarks: Sendable {
         @inline(__always) func contains(_ time: UInt64) -> Bool { time &- start <= length }
     }
 
-    /// Oldest first.
+    /// The marks, oldest first.
     private(set) var marks: [Mark] = []
 
-    /// What the last mark stands for.
+    /// The interval that the last mark covers.
     var covered: Covered {
         guard let last = marks.last else { return Covered() }
         let start = last.time - min(last.time, Self.toleratedMilliseconds)
         return Covered(start: start, length: last.time - start + Self.milliseconds - 1)
     }
 
-    /// Marks a change that was made at a time, over this revision.
+    /// Adds the mark for a change, unless the last mark covers its time.
     mutating func add(_ mark: Mark) {
         guard !covered.contains(mark.time) else { return }
         if marks.count >= Self.limit { thin(at: mark.time) }
@@ -64,7 +65,8 @@ struct TimeMarks: Sendable {
         max(one, other) - min(one, other)
     }
 
-    /// The revisions that the store may have had at a time; nil if nobody knows any more.
+    /// Returns the revisions that the store may have had at a time, or nil if that is no longer
+    /// known.
     func revisions(at time: UInt64, newest: Int64, now: UInt64) -> ClosedRange<Int64>? {
         guard !marks.isEmpty else { return newest...newest }
         let marks = Self.rising(marks.filter { !Self.isFuture($0, now: now) })
@@ -75,10 +77,11 @@ struct TimeMarks: Sendable {
         return min(marks[place - 1].revision + 1, next)...next
     }
 
-    /// Whether a wrong clock leaves it open which revision the store had at `time`.
+    /// Returns whether a wrong clock makes the store's revision at `time` ambiguous.
     ///
-    /// That is so if `time` falls into a gap whose changes have implausible times, or if such a
-    /// change claims to be on the other side of `time` and its clock may have been the right one.
+    /// That is the case if `time` falls into a gap whose changes have implausible timestamps, or if
+    /// such a change has a timestamp on the other side of `time` and its clock may have been the
+    /// right one.
     func isAmbiguous(at time: UInt64, now: UInt64) -> Bool {
         let trusted = Self.rising(marks.filter { !Self.isFuture($0, now: now) })
         let gap = trusted.firstIndex { $0.time > time } ?? trusted.count
@@ -89,7 +92,8 @@ struct TimeMarks: Sendable {
                 continue
             }
             if passed == gap { return true }
-            // Evidently wrong: a time in the future, or an excursion to before history began.
+            // Ignore clearly wrong marks: those in the future, or earlier than the first trusted
+            // mark.
             if Self.isFuture(mark, now: now) { continue }
             if passed < trusted.count, mark.time < trusted[0].time { continue }
             if (passed < gap) != (mark.time <= time) { return true }
@@ -103,10 +107,10 @@ struct TimeMarks: Sendable {
         mark.time > now && mark.time - now > toleratedMilliseconds
     }
 
-    /// The longest row of marks whose times rise.
+    /// Returns the longest subsequence of marks with increasing times.
     private static func rising(_ marks: [Mark]) -> [Mark] {
-        // For each length the row that ends with the earliest time: the place of its last mark, and for each mark
-        // the place of the one before it in its row.
+        // `ends[n]` is the last mark of the subsequence of length n + 1 that ends earliest.
+        // `previous` links each mark to its predecessor in its subsequence.
         var ends: [Int] = []
         var previous = [Int](repeating: -1, count: marks.count)
         for (place, mark) in marks.enumerated() {
@@ -143,7 +147,7 @@ struct TimeMarks: Sendable {
         }
         guard marks.count <= Self.limit,
             zip(marks, marks.dropFirst()).allSatisfy({ $0.revision <= $1.revision })
-        else { throw MalformedBytes("times of revisions are not in order") }
+        else { throw MalformedBytes("the time marks are not in order") }
         self.marks = marks
     }
 }

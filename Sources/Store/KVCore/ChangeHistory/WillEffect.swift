@@ -1,6 +1,6 @@
 import EtcdWire
 
-/// One write that the end of a lease would cause, besides deleting its attached keys.
+/// One write that a lease's expiry or revocation would cause, besides deleting its attached keys.
 struct WillEffect: Equatable {
     /// The raw values are those of `martletpb.WillEffect.Kind`.
     enum Kind: Int32 {
@@ -13,12 +13,13 @@ struct WillEffect: Equatable {
     var key: ArraySlice<UInt8>
     /// The end of a deleted range; empty for one key.
     var rangeEnd: ArraySlice<UInt8> = []
-    /// Whether it belongs to the last will's transaction, which may take another branch or fail.
+    /// Whether the write belongs to the last will's transaction, which may take another branch or
+    /// fail.
     var isConditional = false
 }
 
 extension Store {
-    /// What `carryOutWill` would write if the lease ended now.
+    /// Returns the writes that `carryOutWill` would make if the lease expired now.
     func effects(of will: LastWill, lease: Int64) -> [WillEffect] {
         func put(_ key: ArraySlice<UInt8>) -> WillEffect {
             WillEffect(kind: current(key) == nil ? .create : .change, key: key)

@@ -1,21 +1,21 @@
 import EtcdWire
 
-/// Something that an operator should know of, as etcd's Alarm call lists it.
+/// A condition that needs an operator's attention, as etcd's Alarm RPC lists it.
 public struct Alarm: Equatable, Sendable {
-    /// The kinds, by the numbers that they have in etcd's messages and in snapshots.
+    /// The alarm types. The raw values are used in etcd's messages and in snapshots.
     public enum Kind: UInt8, Sendable, CaseIterable {
-        /// Writes that need space are refused.
+        /// Writes that need space are rejected.
         case noSpace = 1
-        /// The member's data differs from that of the others, and it serves nothing.
+        /// The member's state differs from the other members', and it rejects requests.
         case corrupt = 2
     }
 
-    /// Whom it concerns; 0 for all members.
+    /// The affected member, or 0 for all members.
     public var member: UInt64
-    /// What it says.
+    /// The type of the alarm.
     public var kind: Kind
 
-    /// An alarm of these parts.
+    /// Creates an alarm for one member, or for all with ID 0.
     public init(member: UInt64, kind: Kind) {
         self.member = member
         self.kind = kind
@@ -24,33 +24,34 @@ public struct Alarm: Equatable, Sendable {
 
 /// The body of an `alarm` entry: `etcdserverpb.AlarmRequest`.
 public struct AlarmRequest: Equatable, Sendable {
-    /// What is asked for, by etcd's numbers.
+    /// The requested action, with etcd's enum values.
     public enum Action: UInt64, Sendable {
-        /// The alarms there are.
+        /// Lists the active alarms.
         case get = 0
-        /// Raise one.
+        /// Raises an alarm.
         case activate = 1
-        /// Take one back.
+        /// Clears alarms.
         case deactivate = 2
-        /// Martlet's own: replace the state of a member whose data is in doubt by its leader's.
+        /// Replaces the state of a member that has a corruption alarm with the leader's. This is a
+        /// Martlet extension.
         case resync = 3
     }
 
-    /// What is asked for.
+    /// The requested action.
     public var action: Action
-    /// Whom it concerns; 0 for all members.
+    /// The affected member, or 0 for all members.
     public var member: UInt64
-    /// Which kind; nil for each of them.
+    /// The alarm type, or nil for all types.
     public var kind: Alarm.Kind?
 
-    /// A request of these parts.
+    /// Creates a request.
     public init(action: Action, member: UInt64, kind: Alarm.Kind?) {
         self.action = action
         self.member = member
         self.kind = kind
     }
 
-    /// Reads etcd's request. Actions and alarms with unknown numbers are refused.
+    /// Decodes etcd's request, and rejects unknown actions and alarm types.
     public init(decoding body: ArraySlice<UInt8>) throws(EtcdError) {
         var numbers: [UInt64] = [0, 0, 0]
         do throws(WireError) {
@@ -67,11 +68,14 @@ public struct AlarmRequest: Equatable, Sendable {
         let kind = UInt8(exactly: numbers[2]).flatMap(Alarm.Kind.init)
         guard let action = Action(rawValue: numbers[0]), kind != nil || numbers[2] == 0,
             action != .activate || kind != nil
-        else { throw EtcdError(code: .invalidArgument, message: "martlet: there is no such alarm") }
+        else {
+            throw EtcdError(
+                code: .invalidArgument, message: "martlet: unknown alarm type or action")
+        }
         self.init(action: action, member: numbers[1], kind: kind)
     }
 
-    /// The request's bytes.
+    /// Returns the encoded request.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         WireWriter.appendUInt64(1, action.rawValue, to: &bytes)
@@ -82,10 +86,10 @@ public struct AlarmRequest: Equatable, Sendable {
 }
 
 extension Store {
-    /// The alarms that are on, by ascending member.
+    /// The active alarms, in ascending order of member ID.
     ///
-    /// One for want of space comes by itself when something was refused, and goes by itself when there
-    /// is room for it.
+    /// The NOSPACE alarm is raised automatically when the quota rejects a write, and is cleared
+    /// automatically once that write would fit.
     public var alarms: [Alarm] {
         isFull && !raisedAlarms.contains(Store.fullAlarm)
             ? [Store.fullAlarm] + raisedAlarms : raisedAlarms
@@ -93,14 +97,14 @@ extension Store {
 
     private static let fullAlarm = Alarm(member: 0, kind: .noSpace)
 
-    /// Whether what was refused last would be refused again.
+    /// Whether the last write that the quota rejected would be rejected again.
     public var isFull: Bool { refusedBytes > 0 && logicalBytes + refusedBytes > rules.quotaBytes }
 
     mutating func sortAlarms() {
         raisedAlarms.sort { ($0.member, $0.kind.rawValue) < ($1.member, $1.kind.rawValue) }
     }
 
-    /// Raises alarms or takes them back; returns those that this changed.
+    /// Raises or clears alarms, and returns the alarms that changed.
     mutating func apply(_ request: AlarmRequest) -> [Alarm] {
         switch request.action {
         case .get, .resync: return alarms
@@ -118,7 +122,7 @@ extension Store {
             }
             raisedAlarms.removeAll { ended.contains($0) }
             if ended.contains(Store.fullAlarm) { refusedBytes = 0 }
-            // What it told before it was mended counts no more.
+            // Discard the state hash that the member reported before its repair.
             for alarm in ended where alarm.kind == .corrupt {
                 membership.reports.check.votes.removeAll {
                     alarm.member == 0 || $0.member == alarm.member
@@ -128,13 +132,14 @@ extension Store {
         }
     }
 
-    /// Somebody raised the alarm for want of space: nothing that needs some is taken until it is off.
+    /// Whether a client has raised the NOSPACE alarm. Writes that need space are rejected until it
+    /// is cleared.
     var isClosedForWrites: Bool { raisedAlarms.contains { $0.kind == .noSpace } }
 }
 
 /// `etcdserverpb.AlarmResponse`.
 public enum AlarmResponse {
-    /// Appends the message.
+    /// Appends the encoded message.
     public static func append(_ header: ResponseHeader, _ alarms: [Alarm], to out: inout [UInt8]) {
         header.appendField(to: &out)
         for alarm in alarms {
@@ -147,9 +152,9 @@ public enum AlarmResponse {
 }
 
 extension EtcdError {
-    /// Somebody wants a member mended that nobody says is wrong.
+    /// A resync was requested for a member without a corruption alarm.
     static let notInDoubt = EtcdError(
         code: .failedPrecondition,
-        message: "martlet: no alarm says that this member's data is wrong; there is nothing to mend"
+        message: "martlet: this member has no CORRUPT alarm, so there is nothing to repair"
     )
 }

@@ -1,31 +1,31 @@
 import ByteCoding
 
-/// What the others remember of a member's data directory.
+/// The cluster's record of a member's data directory, used to detect a stale copy.
 ///
 /// Layout, little-endian: member u64, start u64, held index u64.
 public struct DirectoryRecord: Equatable, Sendable {
-    /// The member.
+    /// The ID of the member that owns the directory.
     public var member: UInt64
-    /// The random number of its newest process, which its directory noted before.
+    /// The start ID of the member's latest process, which was first written to the directory.
     public var start: UInt64
-    /// A committed entry that its disk held.
+    /// The index of a committed entry that the member's disk held.
     public var heldIndex: UInt64
 
-    /// A record of these numbers.
+    /// Creates a record.
     public init(member: UInt64, start: UInt64, heldIndex: UInt64) {
         self.member = member
         self.start = start
         self.heldIndex = heldIndex
     }
 
-    /// The record's bytes.
+    /// Returns the encoded record.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         for number in [member, start, heldIndex] { bytes.append(littleEndian: number) }
         return bytes
     }
 
-    /// Reads a record back, nil if the bytes are none.
+    /// Decodes a record, or returns nil if it is malformed.
     public static func decode(_ bytes: ArraySlice<UInt8>) -> DirectoryRecord? {
         try? bytes.parsed { reader throws(MalformedBytes) in try DirectoryRecord(&reader) }
     }
@@ -37,21 +37,21 @@ public struct DirectoryRecord: Equatable, Sendable {
     }
 }
 
-/// What a member says of itself now and then: the body of a `memberReport` entry.
+/// A member's periodic report on its directory and state: the body of a `memberReport` entry.
 ///
-/// Layout, little-endian: ``DirectoryRecord``, vote of the state check as index u64 and hash u64, whether
-/// this opens a new one u8.
+/// Layout, little-endian: ``DirectoryRecord``, state check vote as index u64 and hash u64,
+/// `opensCheck` u8.
 public struct MemberReport: Equatable, Sendable {
-    /// What its disk holds.
+    /// The state of the member's data directory.
     public var directory: DirectoryRecord
-    /// The entry at which states are compared; 0 if the member has nothing to say of one.
+    /// The entry at which states are compared, or 0 if the report has no vote.
     public var checkIndex: UInt64
-    /// The hash over its state there.
+    /// The member's state hash at `checkIndex`.
     public var stateHash: UInt64
-    /// Whether states are to be compared at this entry.
+    /// Whether this entry starts a new comparison of states.
     public var opensCheck: Bool
 
-    /// A report of these parts.
+    /// Creates a report.
     public init(
         directory: DirectoryRecord, checkIndex: UInt64, stateHash: UInt64, opensCheck: Bool
     ) {
@@ -61,7 +61,7 @@ public struct MemberReport: Equatable, Sendable {
         self.opensCheck = opensCheck
     }
 
-    /// The entry body.
+    /// Returns the encoded entry body.
     public func encode() -> [UInt8] {
         var bytes = directory.encode()
         bytes.append(littleEndian: checkIndex)
@@ -70,7 +70,7 @@ public struct MemberReport: Equatable, Sendable {
         return bytes
     }
 
-    /// The report in an entry body, nil if the bytes are none.
+    /// Decodes an entry body, or returns nil if it is malformed.
     public static func decode(_ body: ArraySlice<UInt8>) -> MemberReport? {
         try? body.parsed { reader throws(MalformedBytes) in
             MemberReport(
@@ -80,22 +80,23 @@ public struct MemberReport: Equatable, Sendable {
     }
 }
 
-/// What the members have reported.
+/// The replicated state that member reports build up.
 struct MemberReports: Equatable, Sendable {
-    /// By ascending member.
+    /// The directory records, in ascending order of member ID.
     var directories: [DirectoryRecord] = []
     var check = StateCheck()
 
     init() {}
 
-    /// What is known of a member's directory.
+    /// Returns the record of a member's directory, if it has reported one.
     func directory(of member: UInt64) -> DirectoryRecord? {
         directories.first { $0.member == member }
     }
 
     mutating func note(_ record: DirectoryRecord) {
         var record = record
-        // What it held once it must hold for ever.
+        // The held index never decreases: a disk must retain every committed entry that it once
+        // held.
         record.heldIndex = max(record.heldIndex, directory(of: record.member)?.heldIndex ?? 0)
         directories.removeAll { $0.member == record.member }
         directories.append(record)
@@ -108,9 +109,11 @@ struct MemberReports: Equatable, Sendable {
         check.votes.removeAll { isGone($0.member) }
     }
 
-    /// Layout, little-endian: directories list, check: index u64, state hash u64, revision i64, votes
-    /// list of {member
-    /// u64, hash u64}, whether it was extended u8; each list begins with its count u32.
+    /// Encodes the reports for a snapshot.
+    ///
+    /// Layout, little-endian: list of directories; the check's index u64, state hash u64 and
+    /// revision i64; list of votes {member u64, hash u64}; `isExtended` u8. Each list starts with
+    /// its count u32.
     func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: UInt32(directories.count))

@@ -1,28 +1,28 @@
 import ByteCoding
 
-/// What a member counts as.
+/// A member's role in consensus.
 public enum MemberRole: UInt8, Sendable, CaseIterable {
-    /// Votes.
+    /// A voting member.
     case voter = 0
-    /// Receives the log without a vote until it is promoted by name.
+    /// A member that receives the log without voting, until an operator promotes it.
     case learner = 1
-    /// A voter to be, which catches up before it gets its vote.
+    /// A new member that becomes a voter automatically once it has caught up.
     case staging = 2
 }
 
-/// One member as the replicated state knows it.
+/// A member's entry in the replicated state.
 public struct ClusterMember: Equatable, Sendable {
-    /// Its id, never used again once removed.
+    /// The member ID, which is never reused after removal.
     public var id: UInt64
-    /// Its name; empty until it has announced itself.
+    /// The member's name; empty until it has announced itself.
     public var name: String
-    /// Where its peers reach it.
+    /// The URLs at which peers reach the member.
     public var peerURLs: [String]
-    /// Where clients reach it; empty until it has announced itself.
+    /// The URLs at which clients reach the member; empty until it has announced itself.
     public var clientURLs: [String]
-    /// What it counts as.
+    /// The member's role in consensus.
     public var role: MemberRole
-    /// The 16 random bytes of its data directory; empty until it has announced itself.
+    /// The 16-byte ID of the member's data directory; empty until it has announced itself.
     public var directoryID: [UInt8]
 
     /// A member with these attributes.
@@ -39,18 +39,18 @@ public struct ClusterMember: Equatable, Sendable {
     }
 }
 
-/// The body of a `configuration` entry: all members, and all that ever were.
+/// The body of a `configuration` entry: all current members, and the IDs of all removed ones.
 ///
 /// Layout, little-endian: count u32, count × {id u64, role u8, URL count u32, URLs × {length u32,
-/// UTF-8}}, then removed count u32, removed × id u64. Both lists ascend by id.
+/// UTF-8}}, then removed count u32, removed × id u64. Both lists ascend by ID.
 public struct MembershipRecord: Equatable, Sendable {
-    /// One member's share.
+    /// The configuration of one member.
     public struct Item: Equatable, Sendable {
-        /// Its id.
+        /// The member ID.
         public var id: UInt64
-        /// Where its peers reach it.
+        /// The URLs at which peers reach the member.
         public var peerURLs: [String]
-        /// What it counts as.
+        /// The member's role in consensus.
         public var role: MemberRole
 
         /// A member with these attributes.
@@ -63,16 +63,16 @@ public struct MembershipRecord: Equatable, Sendable {
 
     /// The members, by ascending id.
     public var members: [Item]
-    /// Ids of removed members, ascending; they are never given out again.
+    /// The IDs of removed members, in ascending order. They are never reused.
     public var removedIDs: [UInt64]
 
-    /// A record of these members; the order given doesn't matter.
+    /// Creates a record, and sorts both lists.
     public init(members: [Item], removedIDs: [UInt64]) {
         self.members = members.sorted { $0.id < $1.id }
         self.removedIDs = removedIDs.sorted()
     }
 
-    /// The entry body.
+    /// Returns the encoded entry body.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: UInt32(members.count))
@@ -87,7 +87,7 @@ public struct MembershipRecord: Equatable, Sendable {
         return bytes
     }
 
-    /// The record in an entry body, nil if the bytes are none.
+    /// Decodes an entry body, or returns nil if it is malformed.
     public static func decode(_ body: ArraySlice<UInt8>) -> MembershipRecord? {
         let record = try? body.parsed { reader throws(MalformedBytes) in
             let members = try reader.list(elementBytes: 13) {
@@ -117,24 +117,24 @@ public struct MembershipRecord: Equatable, Sendable {
     }
 }
 
-/// The body of a `memberAttributes` entry: what a member says about itself when it starts.
+/// The body of a `memberAttributes` entry: the attributes that a member announces when it starts.
 ///
 /// Layout, little-endian: id u64, name {length u32, UTF-8}, URL count u32, URLs × {length u32,
-/// UTF-8}, directory id 16 bytes.
+/// UTF-8}, directory ID 16 bytes.
 public struct MemberAttributes: Equatable, Sendable {
-    /// Bytes of a directory id.
+    /// The length of a directory ID, in bytes.
     public static let directoryIDBytes = 16
 
-    /// The member.
+    /// The member ID.
     public var id: UInt64
-    /// Its name.
+    /// The member's name.
     public var name: String
-    /// Where clients reach it.
+    /// The URLs at which clients reach the member.
     public var clientURLs: [String]
-    /// The 16 random bytes of its data directory.
+    /// The 16-byte ID of the member's data directory.
     public var directoryID: [UInt8]
 
-    /// Attributes of a member.
+    /// Creates the attributes of a member. `directoryID` must have 16 bytes.
     public init(id: UInt64, name: String, clientURLs: [String], directoryID: [UInt8]) {
         precondition(directoryID.count == MemberAttributes.directoryIDBytes)
         self.id = id
@@ -143,7 +143,7 @@ public struct MemberAttributes: Equatable, Sendable {
         self.directoryID = directoryID
     }
 
-    /// The entry body.
+    /// Returns the encoded entry body.
     public func encode() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.append(littleEndian: id)
@@ -154,7 +154,7 @@ public struct MemberAttributes: Equatable, Sendable {
         return bytes
     }
 
-    /// The attributes in an entry body, nil if the bytes are none.
+    /// Decodes an entry body, or returns nil if it is malformed.
     public static func decode(_ body: ArraySlice<UInt8>) -> MemberAttributes? {
         try? body.parsed { reader throws(MalformedBytes) in
             MemberAttributes(
@@ -167,15 +167,15 @@ public struct MemberAttributes: Equatable, Sendable {
     }
 }
 
-/// The members and the ids that may not come back.
+/// The current members, and the IDs of removed members, which must not be reused.
 struct MemberTable: Equatable, Sendable {
-    /// By ascending id.
+    /// The members, in ascending order of ID.
     var members: [ClusterMember] = []
-    /// Ascending.
+    /// The removed IDs, in ascending order.
     var removedIDs: [UInt64] = []
     var reports = MemberReports()
 
-    /// Takes over a configuration; members keep what they announced about themselves.
+    /// Applies a configuration. Existing members keep their announced attributes.
     mutating func apply(_ record: MembershipRecord) {
         let known = members
         members = record.members.map { item in
@@ -187,13 +187,13 @@ struct MemberTable: Equatable, Sendable {
             return member
         }
         reports.forgetAll(but: members)
-        // Kept for ever, even if a record forgot some.
+        // Keep removed IDs forever, even if a record omits some.
         let merged = (removedIDs + record.removedIDs).sorted()
         removedIDs = merged.indices.filter { $0 == 0 || merged[$0] != merged[$0 - 1] }
             .map { merged[$0] }
     }
 
-    /// Takes over what a member announced; false if there is no such member.
+    /// Applies a member's announced attributes. Returns false if the member does not exist.
     mutating func apply(_ attributes: MemberAttributes) -> Bool {
         guard let index = members.firstIndex(where: { $0.id == attributes.id }) else {
             return false

@@ -1,17 +1,17 @@
 import EtcdWire
 
-/// A change of the membership, as somebody asks for it. Only a leader knows what it comes to.
+/// A requested membership change. Only the leader can turn it into a new configuration.
 public enum MembershipChange: Equatable, Sendable {
-    /// A member that is to be started at these URLs.
+    /// Adds a member that will listen on these peer URLs.
     case add(peerURLs: [String], isLearner: Bool)
-    /// A member goes for good.
+    /// Removes a member permanently.
     case remove(id: UInt64)
-    /// A member's peers reach it elsewhere.
+    /// Changes a member's peer URLs.
     case update(id: UInt64, peerURLs: [String])
-    /// A learner gets its vote.
+    /// Promotes a learner to a voter.
     case promote(id: UInt64)
 
-    /// The kinds, by the numbers that they have between members.
+    /// The kinds of change. The raw values are part of the peer protocol.
     public enum Kind: UInt8, Sendable, CaseIterable {
         /// `etcdserverpb.MemberAddRequest`.
         case add = 0
@@ -23,7 +23,7 @@ public enum MembershipChange: Equatable, Sendable {
         case promote = 3
     }
 
-    /// Reads etcd's request.
+    /// Decodes etcd's request of this kind.
     public init(_ kind: Kind, decoding body: ArraySlice<UInt8>) throws(WireError) {
         var id: UInt64 = 0
         var urls: [String] = []
@@ -47,18 +47,18 @@ public enum MembershipChange: Equatable, Sendable {
     }
 }
 
-/// What a leader knows of its members when it is asked to change them.
+/// The leader's view of the members, against which it checks a membership change.
 public struct MembershipView {
     /// The members, as applied.
     public var members: [ClusterMember]
-    /// Ids that are never given out again.
+    /// The IDs of removed members, which are never reused.
     public var removedIDs: [UInt64]
-    /// Whether a member was heard of lately.
+    /// Whether the leader has recently received a message from a member.
     public var isActive: (UInt64) -> Bool
-    /// Whether a member has nearly all that the leader has.
+    /// Whether a member's log is nearly up to date with the leader's.
     public var isInSync: (UInt64) -> Bool
 
-    /// A view of these parts.
+    /// Creates a view.
     public init(
         members: [ClusterMember], removedIDs: [UInt64], isActive: @escaping (UInt64) -> Bool,
         isInSync: @escaping (UInt64) -> Bool
@@ -69,12 +69,13 @@ public struct MembershipView {
         self.isInSync = isInSync
     }
 
-    /// The membership behind a change, or etcd's reason to refuse it.
+    /// Returns the membership after a change, or throws etcd's error for rejecting it.
     ///
-    /// A voter to be doesn't count until it has caught up, so that a wrong address does no harm. The
-    /// rest is etcd's strict check: whoever is left must be a majority that has been started.
+    /// A new voter is staged until it has caught up, so that a wrong address does no harm. The
+    /// other checks are etcd's strict reconfiguration check: started members must remain a
+    /// majority.
     ///
-    /// - Parameter newID: the id of a member that is added.
+    /// - Parameter newID: The ID to assign if the change adds a member.
     public func record(
         after change: MembershipChange, newID: UInt64
     ) throws(EtcdError) -> MembershipRecord {
@@ -109,7 +110,7 @@ public struct MembershipView {
         return MembershipRecord(members: items, removedIDs: removedIDs)
     }
 
-    /// The membership in which a learner or a staging member votes.
+    /// Returns the membership after promoting a learner or a staging member to a voter.
     public func record(promoting id: UInt64) throws(EtcdError) -> MembershipRecord {
         guard isActive(id), isInSync(id) else { throw .learnerNotReady }
         try checkQuorum(of: members.filter { $0.role == .voter || $0.id == id })
@@ -127,7 +128,7 @@ public struct MembershipView {
         }
     }
 
-    /// Voters, and those that are to become some.
+    /// The voters and the staging members.
     private var voters: [ClusterMember] { members.filter { $0.role != .learner } }
 
     private func known(_ id: UInt64) throws(EtcdError) -> ClusterMember {
@@ -143,10 +144,10 @@ public struct MembershipView {
         }
     }
 
-    /// Whether so many voters would have a majority of members that have been started.
+    /// Fails unless the started members, other than `id`, are a majority of `count` voters.
     private func checkStarted(voters count: Int, besides id: UInt64?) throws(EtcdError) {
         let started = voters.count { !$0.name.isEmpty && $0.id != id }
-        // A cluster of one can grow: nothing else would ever make it safer.
+        // A single member may always grow to two, or it could never become fault-tolerant.
         guard started >= count / 2 + 1 || (count == 2 && started == 1) else {
             throw .notEnoughStartedMembers
         }
@@ -158,7 +159,8 @@ public struct MembershipView {
         guard member.role == .voter else { return }
         try checkStarted(voters: rest.count, besides: member.id)
         try checkQuorum(of: rest.filter { $0.role == .voter })
-        // To remove one that is down costs nothing; one that is up must be dispensable.
+        // Removing an inactive member is harmless. Removing an active one must leave an active
+        // majority.
         guard isActive(member.id) else { return }
         guard rest.count(where: { isActive($0.id) }) >= rest.count / 2 + 1 else {
             throw .unhealthyCluster

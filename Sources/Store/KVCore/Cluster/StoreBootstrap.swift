@@ -1,8 +1,8 @@
 extension Store {
-    /// The empty store of a new cluster with these members.
+    /// Creates the empty store of a new cluster with these members.
     ///
-    /// They come from the bootstrap configuration, which every initial member computes alike, so no
-    /// log entry is needed for them.
+    /// Every initial member derives the same record from the bootstrap configuration, so it needs
+    /// no log entry.
     public init(limits: StoreLimits, membership record: MembershipRecord) {
         self.init(limits: limits)
         membership.apply(record)

@@ -1,20 +1,22 @@
 import EtcdWire
 
-/// What HashKV answers.
+/// The result of the HashKV RPC.
 public struct HashKVResult: Equatable, Sendable {
-    /// The hash.
+    /// The hash of all versions between the two revisions.
     public let hash: UInt32
-    /// The compaction it starts from.
+    /// The compacted revision at which the hash starts.
     public let compactedRevision: Int64
-    /// The revision it reaches to.
+    /// The last revision that the hash covers.
     public let hashRevision: Int64
 }
 
 extension RangeReader {
-    /// Whether a version still means something after the compaction: it is above it, or the key's
-    /// value at it, or a deletion exactly there, which a watch from there must see.
+    /// Returns whether a version survives the last compaction: it is newer, or is the key's value
+    /// at the compacted revision, or is a deletion at exactly that revision, which a watch from
+    /// there must see.
     ///
-    /// Asked of a chain from its head on; the first version at or below the compaction ends it.
+    /// The caller must walk a key's versions from the newest, and stop after the first one at or
+    /// below the compacted revision.
     func isRetained(_ version: VersionStorage) -> Bool {
         version.modRevision >= compactedRevision || !version.isTombstone
     }
@@ -35,7 +37,7 @@ struct HashScan: Sendable {
 
     init(revision: Int64) { self.revision = revision }
 
-    /// Hashes about so many versions, and at least one key. Returns the result after the last key.
+    /// Hashes about `visits` versions, and at least one key. Returns the result after the last key.
     mutating func step(on reader: RangeReader, visits: Int) -> HashKVResult? {
         var (hasher, visited) = (hasher, 0)
         var next: [UInt8]?

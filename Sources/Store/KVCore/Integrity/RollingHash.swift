@@ -1,10 +1,10 @@
 import ByteCoding
 
-/// An order-sensitive 64-bit hash that may go on for as long as there is something to add.
+/// An incremental, order-sensitive 64-bit hash.
 ///
-/// It tells members that diverged by accident, and blocks that are damaged; it doesn't resist
-/// someone who looks for collisions. Its values stand in logs and snapshots and go between members:
-/// whoever changes a step raises `LogFormat.version`, `PeerHello.version` and the version of both
+/// It detects accidental divergence of members and damaged blocks, but is not collision-resistant.
+/// Its values are stored in logs and snapshots and exchanged between members. Any change to the
+/// algorithm must therefore raise `LogFormat.version`, `PeerHello.version` and the versions of both
 /// `SnapshotFormat`s, the container's and the content's.
 package struct RollingHash: Equatable, Sendable {
     /// The hash so far.
@@ -27,15 +27,14 @@ package struct RollingHash: Equatable, Sendable {
         combine(UInt64(bitPattern: number))
     }
 
-    /// From so many bytes on four lanes are used.
+    /// The input size from which four lanes are used.
     private static var laneThreshold: Int { 64 }
 
     /// Adds bytes and their count.
     ///
-    /// A step must wait for the multiplication of the one before. Many bytes go through four
-    /// hashes side by side, of which none waits for another, and which are combined in turn at the
-    /// end: a value of 256 bytes takes a third of the time, a put 2 to 9 % less of the members'
-    /// processor.
+    /// Each step depends on the previous multiplication. Long inputs therefore use four independent
+    /// lanes, which are combined at the end. A 256-byte value takes a third of the time, and a put
+    /// 2 to 9 % less CPU time on the members.
     package mutating func combine(_ bytes: UnsafeRawBufferPointer) {
         combine(UInt64(bytes.count))
         var offset = 0
@@ -62,7 +61,7 @@ package struct RollingHash: Equatable, Sendable {
         if offset < bytes.count { combine(bigEndianWord(of: bytes, at: offset).byteSwapped) }
     }
 
-    /// Adds all that one change of a key means.
+    /// Adds a version's revisions, lease, key and value.
     mutating func combine(_ version: VersionStorage) {
         combine(version.modRevision)
         combine(version.createRevision)

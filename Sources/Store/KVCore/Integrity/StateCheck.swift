@@ -1,32 +1,33 @@
-/// The comparison of all members' states at one entry.
+/// The comparison of all members' state hashes at one entry.
 ///
-/// The leader opens one with a report, and each member says with its next one what its state was at that
-/// entry. The answers are part of the log, so that all members come to the same conclusion: who differs from
-/// most voters is wrong. Where no state has most voters behind it, nobody can tell who is.
+/// The leader starts a check with its report, and each member's next report votes with its state
+/// hash at that entry. The votes are in the log, so all members reach the same verdict: a member
+/// that differs from the majority of voters is corrupt. If no hash has a majority, the corrupt
+/// members cannot be identified.
 struct StateCheck: Equatable, Sendable {
     struct Vote: Equatable, Sendable {
         var member: UInt64
         var hash: UInt64
     }
 
-    /// The entry; 0 before the first.
+    /// The index of the compared entry; 0 before the first check.
     var index: UInt64 = 0
-    /// This member's own state there.
+    /// This member's state hash at that entry.
     var hash: UInt64 = 0
-    /// The revision there.
+    /// The store's revision at that entry.
     var revision: Int64 = 0
-    /// By ascending member.
+    /// The reported hashes, in ascending order of member ID.
     var votes: [Vote] = []
-    /// Whether it was given more time, because somebody hadn't answered.
+    /// Whether the check was extended because a voter had not reported yet.
     var isExtended = false
 
-    /// Who is found to be wrong.
+    /// The verdict of a check.
     enum Conclusion: Equatable {
-        /// Too few have answered, and nobody differs yet.
+        /// No hash has a majority yet, and the votes so far agree.
         case open
-        /// Most voters agree, and these members differ from them.
+        /// A majority of voters agrees, and the `differing` members do not.
         case majority(agreeing: [UInt64], differing: [UInt64])
-        /// No state has most voters behind it, and there are several.
+        /// The votes differ, and no hash has a majority.
         case split
     }
 
@@ -36,7 +37,10 @@ struct StateCheck: Equatable, Sendable {
         votes.sort { $0.member < $1.member }
     }
 
-    /// - Parameter known: members who are known to be wrong. They don't make others doubtful.
+    /// Evaluates the votes.
+    ///
+    /// - Parameter known: The members that already have a corruption alarm. Their votes do not
+    ///   cause a split.
     func conclusion(voters: [UInt64], known: [UInt64] = []) -> Conclusion {
         let counted = votes.filter { voters.contains($0.member) }
         let agreed = counted.first { vote in
@@ -53,7 +57,7 @@ struct StateCheck: Equatable, Sendable {
 }
 
 extension Store {
-    /// Takes over what a member says of itself; returns the alarms that this changed.
+    /// Applies a member report, and returns the alarms that it raised or cleared.
     mutating func apply(_ report: MemberReport, body: ArraySlice<UInt8>) -> [Alarm] {
         membership.reports.note(report.directory)
         combine(.memberReport, body)
@@ -66,7 +70,7 @@ extension Store {
         }
         guard report.opensCheck else { return changed }
         if check.index > 0, !check.isExtended, !hasEveryVoterAnswered {
-            // Who hasn't may just be about to, and may decide who is right.
+            // A missing vote may arrive soon and decide the majority.
             membership.reports.check.isExtended = true
             return changed
         }
@@ -88,15 +92,15 @@ extension Store {
             voters: voters, known: raisedAlarms.filter { $0.kind == .corrupt }.map(\.member))
     }
 
-    /// Raises alarms and takes them back, by the answers so far.
+    /// Raises and clears corruption alarms according to the votes so far.
     ///
-    /// - Parameter isOver: whether nobody else will answer.
+    /// - Parameter isOver: Whether the check accepts no more votes.
     private mutating func judge(isOver: Bool) -> [Alarm] {
         var doubtful = raisedAlarms.filter { $0.kind == .corrupt }.map(\.member)
         switch conclusion {
         case .open: return []
         case .majority(let agreeing, let differing):
-            // Nobody has told yet that who didn't answer is right.
+            // After a cluster-wide alarm, members that have not voted keep the alarm.
             if doubtful.contains(0) { doubtful = members.map(\.id) }
             doubtful = doubtful.filter { !agreeing.contains($0) && $0 != 0 }
             doubtful += differing.filter { !doubtful.contains($0) }
@@ -112,16 +116,16 @@ extension Store {
             + former.filter { !raisedAlarms.contains($0) }
     }
 
-    /// See `Replica.spoilState`.
+    /// Corrupts the state hash, for tests. See `Replica.spoilState`.
     package mutating func spoil() { hasher.combine(UInt64(1)) }
 
-    /// Whether a member's data may be wrong, so that it must serve nothing.
+    /// Returns whether a corruption alarm covers a member, which must then reject requests.
     public func isInDoubt(_ member: UInt64) -> Bool {
         raisedAlarms.contains { $0.kind == .corrupt && ($0.member == member || $0.member == 0) }
     }
 
-    /// The entry at which states are compared, and this member's own there; nil if there is none, or if the
-    /// member has told it. After its state was replaced it tells again.
+    /// Returns the compared entry and this member's hash there, or nil if there is no check or the
+    /// member has already reported that hash. After a resync the hash differs, so it reports again.
     public func openCheck(of member: UInt64) -> (index: UInt64, hash: UInt64)? {
         let check = membership.reports.check
         guard check.index > 0,
@@ -130,8 +134,8 @@ extension Store {
         return (check.index, check.hash)
     }
 
-    /// Whether the leader is to have the states compared: something has changed since the last time, or the
-    /// answers contradict one another.
+    /// Whether the leader should start a check: the revision has changed since the last one, or its
+    /// votes are split.
     public var needsCheck: Bool {
         let check = membership.reports.check
         return check.revision != revision || conclusion == .split

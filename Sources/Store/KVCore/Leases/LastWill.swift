@@ -1,15 +1,17 @@
 import ByteCoding
 import EtcdWire
 
-/// A change that is taken back when its lease ends.
+/// One key's change in a confirmed commit. It is reverted if its lease expires or is revoked before
+/// confirmation.
 struct ProvisionalChange: Equatable, Sendable {
-    /// The key.
+    /// The key that changed.
     let key: [UInt8]
-    /// The change's revision; 0 once somebody else has changed the key: then it is left alone.
+    /// The revision of the change, or 0 once a later write has changed the key. The change is then
+    /// not reverted.
     var revision: Int64
-    /// The value that it replaced; nil if there was no such key.
+    /// The previous value, or nil if the key did not exist.
     let value: [UInt8]?
-    /// The lease that the key was attached to.
+    /// The lease that the key was previously attached to.
     let lease: Int64
 
     var logicalBytes: UInt64 {
@@ -17,54 +19,54 @@ struct ProvisionalChange: Equatable, Sendable {
     }
 }
 
-/// What is done when a lease ends, unless that is cancelled before: changes are taken back, and then a
-/// transaction runs.
+/// The actions that run when a lease expires or is revoked, unless they are cancelled first:
+/// unconfirmed changes are reverted, and then a transaction runs.
 struct LastWill: Equatable, Sendable {
     var changes: [ProvisionalChange] = []
-    /// A `TxnRequest`; nil for none.
+    /// An encoded `TxnRequest`, or nil for none.
     var transaction: [UInt8]?
-    /// Who asked for it.
+    /// The author, time and reason of the request that set the will.
     var note = ChangeNote()
 
-    /// What it takes, as the quota counts: room for what it will write.
+    /// The quota charged for the will, which reserves space for its writes.
     var logicalBytes: UInt64 {
         changes.reduce(UInt64(transaction?.count ?? 0)) { $0 + $1.logicalBytes }
     }
 }
 
-/// What became of a last will.
+/// The outcome of a last will that has run or was cancelled.
 struct EndedWill: Equatable, Sendable {
-    /// The numbers that the API and snapshots have for them.
+    /// How the will ended. The raw values are used in the API and in snapshots.
     enum Outcome: UInt8 {
         case carriedOut = 0
         case cancelled = 1
         case failed = 2
     }
 
-    /// So many are remembered.
+    /// The number of outcomes that a store retains.
     static let limit = 100
-    /// Keys that are named, of those that others had changed, and what they may take.
+    /// The maximum count and total size of `leftKeys`.
     private static let maximumKeys = 20
     private static let maximumKeyBytes = 4 << 10
-    /// Characters of a failure, which may name keys.
+    /// The maximum length of `failure` in characters, because it may contain keys.
     static let maximumTextLength = 1_000
 
     var lease: Int64
     var note: ChangeNote
     var outcome: Outcome
-    /// When, in milliseconds since 1970.
+    /// The time at which the will ended, in milliseconds since 1970.
     var time: UInt64
-    /// The store's revision then.
+    /// The store's revision after the will ended.
     var revision: Int64
-    /// Keys that have their old value again.
+    /// The number of keys that were reverted.
     var restoredCount: UInt32 = 0
-    /// Some of the keys that others had changed, which were left alone.
+    /// A sample of the keys that were not reverted because a later write had changed them.
     var leftKeys: [[UInt8]] = []
     var leftCount: UInt32 = 0
-    /// Why the transaction couldn't run.
+    /// The error message if the transaction failed.
     var failure = ""
 
-    /// Names a key that was left alone, if there is room.
+    /// Lists a key that was not reverted, unless the list has reached its limits.
     mutating func nameLeft(_ key: [UInt8]) {
         let bytes = leftKeys.reduce(key.count) { $0 + $1.count }
         guard leftKeys.count < Self.maximumKeys, bytes <= Self.maximumKeyBytes else { return }
@@ -72,13 +74,13 @@ struct EndedWill: Equatable, Sendable {
     }
 }
 
-/// All last wills.
+/// The pending last wills by lease, and the outcomes of recent ones.
 struct WillTable: Sendable {
-    /// By `LeaseShard`.
+    /// The pending wills, sharded by `LeaseShard`.
     private(set) var shards: [[Int64: LastWill]] = Array(repeating: [:], count: LeaseShard.count)
-    /// The lease with which the change of a key ends, and which of its changes that is.
+    /// For each key with an unconfirmed change, its lease and its index in that will's changes.
     private var places: [[UInt8]: (lease: Int64, index: Int)] = [:]
-    /// The newest come last.
+    /// The recent outcomes, newest last.
     private(set) var ended: [EndedWill] = []
     private(set) var byteCount: UInt64 = 0
 
@@ -95,13 +97,14 @@ struct WillTable: Sendable {
         }
     }
 
-    /// The lease with which a key's change ends; nil if it is there to stay.
+    /// Returns the lease of a key's unconfirmed change, or nil if it has none.
     func lease(ofChanged key: [UInt8]) -> Int64? { places[key]?.lease }
 
-    /// Changed keys that will be put back, in no order.
+    /// The keys with an unconfirmed change, in no particular order.
     var changedKeys: some Collection<[UInt8]> { places.keys }
 
-    /// Notes that a key was changed: if that wasn't the change that waits there, this is left alone.
+    /// Records a write to a key. Any write other than the unconfirmed change itself prevents that
+    /// change from being reverted.
     mutating func noteChange(of key: [UInt8], at revision: Int64) {
         guard let (lease, index) = places[key],
             self[lease]!.changes[index].revision != revision
@@ -109,7 +112,7 @@ struct WillTable: Sendable {
         shards[LeaseShard.of(lease)][lease]!.changes[index].revision = 0
     }
 
-    /// One with these ended ones alone.
+    /// Creates a table with these outcomes and no pending wills.
     init(ended: [EndedWill] = []) { self.ended = ended }
 
     mutating func note(_ will: EndedWill) {

@@ -1,15 +1,16 @@
 import ByteCoding
 
-/// A lease as the replicated state knows it: without a deadline, since apply sees no time.
+/// The replicated state of a lease. It has no deadline, because apply has no clock.
 public struct LeaseInfo: Equatable, Sendable {
     /// The lease's id, never 0.
     public var id: Int64
-    /// The time to live it was granted, in seconds.
+    /// The granted TTL, in seconds.
     public var grantedSeconds: Int64
-    /// What was left of it at the last checkpoint, in seconds; 0 = no checkpoint, so all of it.
+    /// The remaining TTL at the last checkpoint, in seconds. 0 means no checkpoint, so the full TTL
+    /// remains.
     public var remainingSeconds: Int64
 
-    /// A lease with these numbers.
+    /// Creates a lease, by default without a checkpoint.
     public init(id: Int64, grantedSeconds: Int64, remainingSeconds: Int64 = 0) {
         self.id = id
         self.grantedSeconds = grantedSeconds
@@ -25,7 +26,7 @@ public enum LeaseShard {
 
     /// The shard of a lease.
     @inlinable public static func of(_ id: Int64) -> Int {
-        // Clients choose ids, often counting: the multiplication spreads them.
+        // Clients often choose sequential IDs; the multiplication spreads them across the shards.
         Int((UInt64(bitPattern: id) &* 0x9e37_79b9_7f4a_7c15) >> 56)
     }
 }
@@ -33,10 +34,10 @@ public enum LeaseShard {
 /// The granted leases.
 struct LeaseTable: Sendable {
     private var shards = [[Int64: LeaseInfo]](repeating: [:], count: LeaseShard.count)
-    /// Leases in the table.
+    /// The number of leases.
     private(set) var count = 0
 
-    /// The lease with this id; set it to grant, change or forget it.
+    /// The lease with this ID. Assigning adds, updates or removes it.
     subscript(id: Int64) -> LeaseInfo? {
         get { shards[LeaseShard.of(id)][id] }
         set {
@@ -62,17 +63,17 @@ extension Dictionary {
     }
 }
 
-/// The body of a `leaseCheckpoint` entry: what is left of leases, for the next leader.
+/// The body of a `leaseCheckpoint` entry: the remaining TTLs of leases, for the next leader.
 ///
-/// Layout, little-endian: count u32, then count × {lease id i64, remaining seconds i64}. Remaining
-/// 0 clears a checkpoint: the lease was renewed and counts from its full TTL again.
+/// Layout, little-endian: count u32, then count × {lease ID i64, remaining seconds i64}. A
+/// remaining TTL of 0 clears the checkpoint, because the lease was renewed to its full TTL.
 public struct LeaseCheckpoint: Equatable, Sendable {
-    /// Leases in one entry at most.
+    /// The maximum number of leases in one entry.
     public static let leaseLimit = 1_000
 
-    /// One lease's share.
+    /// The checkpoint of one lease.
     public struct Item: Equatable, Sendable {
-        /// The lease.
+        /// The lease ID.
         public var id: Int64
         /// Seconds left, 0 to clear the checkpoint.
         public var remainingSeconds: Int64
@@ -92,7 +93,7 @@ public struct LeaseCheckpoint: Equatable, Sendable {
         self.items = items
     }
 
-    /// The entry body.
+    /// Returns the encoded entry body.
     public func encode() -> [UInt8] {
         precondition(items.count <= LeaseCheckpoint.leaseLimit)
         var bytes: [UInt8] = []
@@ -105,7 +106,7 @@ public struct LeaseCheckpoint: Equatable, Sendable {
         return bytes
     }
 
-    /// The checkpoint in an entry body, nil if the bytes are none.
+    /// Decodes an entry body, or returns nil if it is malformed.
     public static func decode(_ body: ArraySlice<UInt8>) -> LeaseCheckpoint? {
         let items = try? body.parsed { reader throws(MalformedBytes) in
             try reader.list(elementBytes: 16) { reader throws(MalformedBytes) in
@@ -117,13 +118,14 @@ public struct LeaseCheckpoint: Equatable, Sendable {
     }
 }
 
-/// The body of a `leaseExpiry` entry: leases whose time is up by the clock of the leader of `term`.
+/// The body of a `leaseExpiry` entry: leases that have expired on the clock of the leader of
+/// `term`.
 ///
-/// Layout, little-endian: term u64, count u32, then count × lease id i64. The entry is void in
-/// another term: a leader that was deposed while it stalled must not revoke what its successor
-/// keeps alive.
+/// Layout, little-endian: term u64, count u32, then count × lease ID i64. The entry has no effect
+/// in another term, because a leader that was deposed during a stall must not revoke leases that
+/// its successor has renewed.
 public struct LeaseExpiry: Equatable, Sendable {
-    /// Leases in one entry at most.
+    /// The maximum number of leases in one entry.
     public static let leaseLimit = 500
 
     /// The proposing leader's term.
@@ -137,7 +139,7 @@ public struct LeaseExpiry: Equatable, Sendable {
         self.ids = ids
     }
 
-    /// The entry body.
+    /// Returns the encoded entry body.
     public func encode() -> [UInt8] {
         precondition(ids.count <= LeaseExpiry.leaseLimit)
         var bytes: [UInt8] = []
@@ -148,7 +150,7 @@ public struct LeaseExpiry: Equatable, Sendable {
         return bytes
     }
 
-    /// The expiry in an entry body, nil if the bytes are none.
+    /// Decodes an entry body, or returns nil if it is malformed.
     public static func decode(_ body: ArraySlice<UInt8>) -> LeaseExpiry? {
         let expiry = try? body.parsed { reader throws(MalformedBytes) in
             LeaseExpiry(

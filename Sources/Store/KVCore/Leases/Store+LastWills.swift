@@ -1,19 +1,20 @@
 import Bounds
 import EtcdWire
 
-// What somebody wants to be taken back is taken back when its lease ends.
+// Confirmed commits and last wills, which both act when a lease expires or is revoked.
 
 extension Store {
-    /// What is kept for leases' ends counts so much towards the quota; 0 if nothing is to be done then, besides
-    /// deleting their keys.
+    /// The quota used by last wills and unconfirmed changes; 0 if no lease has either.
     public var lastWillBytes: UInt64 { memory.willBytes }
 
-    /// The leases of one `LeaseShard` at whose end that is, by ascending id.
+    /// Returns the leases of one `LeaseShard` that have a last will or unconfirmed changes, in
+    /// ascending order.
     public func leasesWithWills(inShard shard: Int) -> [Int64] {
         memory.wills.shards[shard].keys.sorted()
     }
 
-    /// Runs a transaction whose changes are taken back when a lease ends.
+    /// Runs a confirmed commit: a transaction that is reverted if its lease ends before
+    /// confirmation.
     mutating func applyProvisional(
         _ request: LeaseTransaction, by entry: ArraySlice<UInt8>, _ rights: Rights?,
         _ bounds: RangeBounds
@@ -44,14 +45,14 @@ extension Store {
                     key: version.withKey { [UInt8]($0) }, revision: version.modRevision,
                     value: old?.withValue { [UInt8]($0) }, lease: old?.lease ?? 0))
         }
-        // What has changed nothing has nothing to wait for.
+        // A transaction that changed nothing needs no confirmation.
         if !will.changes.isEmpty || will.transaction != nil { memory.wills[request.lease] = will }
         return outcome
     }
 
-    /// Fails if a change of these keys waits for its confirmation already.
+    /// Fails if a key in these ranges already has an unconfirmed change.
     private func checkFree(_ ranges: [KeyRange]) throws(EtcdError) {
-        // The first by key, as nothing may depend on the order of a dictionary.
+        // Report the smallest key, so that the error does not depend on the order of a dictionary.
         let candidates: [[UInt8]] =
             ranges.allSatisfy(\.isSingle)
             ? ranges.map { Array($0.start) }.filter { memory.wills.lease(ofChanged: $0) != nil }
@@ -64,13 +65,14 @@ extension Store {
         }
     }
 
-    /// Fails if these are more keys than can wait for a confirmation, or if there is no room for what they hold.
+    /// Fails if the lease would have too many unconfirmed changes, or if their previous values do
+    /// not fit into the quota.
     private mutating func checkRoom(
         for ranges: [KeyRange], untilEndOf lease: Int64
     ) throws(EtcdError) {
         var (count, bytes) = (memory.wills[lease]?.changes.count ?? 0, UInt64(0))
         for range in ranges {
-            // A single key is a change even if it isn't there yet.
+            // A single key is counted even if it does not exist yet.
             if range.isSingle { count += 1 }
             reader.visit(range, at: .max) { version in
                 if !range.isSingle { count += 1 }
@@ -85,7 +87,8 @@ extension Store {
         if bytes > 0 { try checkQuota(adding: bytes) }
     }
 
-    /// Sets the transaction that runs when a lease ends, or cancels all that would happen then.
+    /// Sets the transaction of a lease's last will. A request without a transaction cancels the
+    /// will, which also confirms its changes.
     mutating func applyWill(
         _ request: LeaseTransaction, by entry: ArraySlice<UInt8>, _ rights: Rights?
     ) throws(EtcdError) {
@@ -94,7 +97,7 @@ extension Store {
             try Validation.checkApplied(transaction)
             if let rights { try rights.check(transaction, in: leasedKeys.reader) }
         }
-        // A confirmation leaves attached keys alone.
+        // A confirmation does not affect the attached keys, so it needs no permission for them.
         if request.transaction != nil || !appliesIndirectPermissions {
             try rights?.check(.write, lease: request.lease, in: leasedKeys.reader)
         }
@@ -124,8 +127,8 @@ extension Store {
         }
     }
 
-    /// Fails for who may not write all that a will would write: ending its lease and cancelling it both decide
-    /// what these keys become.
+    /// Fails unless the user may write everything that a lease's last will would write. Revoking
+    /// the lease and cancelling the will both determine the values of those keys.
     func check(_ rights: Rights?, will lease: Int64) throws(EtcdError) {
         guard let rights, let will = memory.wills[lease] else { return }
         for change in will.changes where !rights.allow(.write, key: change.key[...]) {
@@ -136,14 +139,14 @@ extension Store {
         }
     }
 
-    /// Carries out the last will of a lease that an entry has just ended.
+    /// Executes the last will of a lease that an entry has just expired or revoked.
     mutating func carryOutWill(of lease: Int64, by entry: ArraySlice<UInt8>) {
         guard let will = memory.wills[lease] else { return }
         memory.wills[lease] = nil
         let envelope = Envelope(again: entry)
         var ended = EndedWill(
             lease: lease, note: will.note, outcome: .carriedOut, time: envelope.time, revision: 0)
-        // Its time was up, or somebody ended it.
+        // The lease has either expired or been revoked by a client.
         let isExpired = envelope.kind == .leaseExpiry
         var note = isExpired ? will.note : ChangeNote(of: envelope)
         note.time = envelope.time
@@ -152,6 +155,7 @@ extension Store {
             let before = revision
             for change in will.changes { takeBack(change, &ended) }
             finishRevision()
+            // These reasons are stored in the replicated state, so their text must not change.
             let why = isExpired ? Array("not confirmed in time".utf8) : note.reason
             note.reason = Store.reason(
                 "taken back" + (why.isEmpty ? "" : ", \(String(decoding: why, as: UTF8.self))"),
@@ -165,7 +169,7 @@ extension Store {
                     throw .malformedEntry
                 }
                 _ = try applyTxn(request, nil, .nothing)
-                // The same entry may end other leases.
+                // The same entry may go on to revert the changes of other leases.
                 noteOvertakenChanges(since: before)
             } catch {
                 ended.outcome = .failed
@@ -179,10 +183,11 @@ extension Store {
         memory.wills.note(ended)
     }
 
-    /// Looks which of the keys that would be put back have been changed since a revision.
+    /// Marks the unconfirmed changes whose keys were written after a revision, so that they are not
+    /// reverted.
     ///
-    /// The end of a lease takes away the keys that hang on it. That is no change of anybody's: they would have
-    /// their old values again if nobody had attached them.
+    /// Deleting a key because its lease ended is not such a write: the key would have its old value
+    /// again if the change had not attached it.
     mutating func noteOvertakenChanges(since revision: Int64) {
         guard !memory.wills.changedKeys.isEmpty else { return }
         for number in history.firstNumber(atOrAfter: revision + 1)..<history.end {
@@ -202,7 +207,7 @@ extension Store {
         return Array(whole.prefix(Int(UInt16.max)))
     }
 
-    /// Gives a key the value that it had before a change, unless somebody has changed it since.
+    /// Restores a key's previous value, unless a later write has changed the key.
     private mutating func takeBack(_ change: ProvisionalChange, _ ended: inout EndedWill) {
         guard change.revision != 0 else {
             ended.leftCount += 1
@@ -210,7 +215,7 @@ extension Store {
             return
         }
         ended.restoredCount += 1
-        // A key whose lease has ended meanwhile would be gone with it.
+        // If the key's previous lease has ended meanwhile, the key would have been deleted with it.
         if let value = change.value, change.lease == 0 || leases[change.lease] != nil {
             var request = PutRequest()
             (request.key, request.value, request.lease) =
@@ -223,7 +228,7 @@ extension Store {
 }
 
 extension TxnRequest {
-    /// What either branch may write.
+    /// The keys and ranges that either branch may write.
     var writtenRanges: [KeyRange] {
         var ranges: [KeyRange] = []
         forEachWrite { write in

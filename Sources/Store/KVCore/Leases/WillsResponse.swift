@@ -1,8 +1,8 @@
 import EtcdWire
 
 extension Store {
-    /// `martletpb.WillsResponse`: the pending wills by lease, then the ended ones, the newest last.
-    /// For one lease, it has that will alone, with its effects.
+    /// Prepares a `martletpb.WillsResponse`: the pending wills by lease, then the ended ones,
+    /// newest last. A request for one lease returns only its will, with its effects.
     public mutating func willsResponse(
         _ request: WillsRequest, header: ResponseHeader, for principal: Principal?,
         within bounds: RangeBounds
@@ -17,7 +17,7 @@ extension Store {
             }
             return .message(out)
         }
-        // Not the whole table: sharing its index of keys would make the next write copy that.
+        // Do not capture the whole table: the next write would have to copy its shared key index.
         let (shards, ended) = (memory.wills.shards, memory.wills.ended)
         let visits: Int = shards.reduce(memory.wills.changedKeys.count) { $0 + $1.count }
         let isSmall: Bool = visits <= bounds.visits && memory.wills.byteCount <= bounds.bytes
@@ -33,9 +33,9 @@ extension Store {
     }
 }
 
-/// Encodes the wills that one caller may see. It holds no store, so any thread can use it.
+/// Encodes the wills that one user may see. It holds no store, so any thread can use it.
 private struct WillEncoder: Sendable {
-    /// Keys that are listed for a pending will.
+    /// The maximum number of keys listed for a pending will.
     private static let namedKeys: Int = 20
 
     private let rights: Rights?
@@ -48,7 +48,7 @@ private struct WillEncoder: Sendable {
         filter = StagedValueFilter(rights, .everything)
     }
 
-    /// The caller must be allowed to read the pending changes, and to run the transaction.
+    /// Returns whether the user may read the will's unconfirmed changes and run its transaction.
     func mayShow(_ will: LastWill, _ leasedKeys: TreeView<LeaseOrder>) -> Bool {
         guard let rights else { return true }
         let mayRead: Bool = will.changes.allSatisfy {

@@ -1,6 +1,6 @@
-/// Compares byte strings as etcd does: unsigned, lexicographic, a prefix before what it begins.
+/// Compares byte strings as etcd does: unsigned and lexicographic, with a prefix sorting first.
 ///
-/// Eight bytes at a time, because keys share long prefixes.
+/// It compares eight bytes at a time, because keys share long prefixes.
 @inline(__always)
 func compareBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
     let common = min(left.count, right.count)
@@ -23,12 +23,13 @@ func compareBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointe
     return left.count == right.count ? 0 : (left.count < right.count ? -1 : 1)
 }
 
-/// Eight bytes from `offset` on as a number that compares as they do; zeroes stand for those behind
-/// the end.
+/// Returns the eight bytes at `offset` as an integer that sorts as they do, zero-padded past the
+/// end.
 @inline(__always)
 func bigEndianWord(of bytes: UnsafeRawBufferPointer, at offset: Int) -> UInt64 {
     let left = bytes.count - offset
-    // No load goes beyond `bytes`: the second takes its last eight and moves out those in front.
+    // No load exceeds `bytes`: the second one reads the last eight bytes and shifts out those
+    // before `offset`.
     if left >= 8 { return bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian }
     if left <= 0 { return 0 }
     if bytes.count >= 8 {
@@ -45,27 +46,28 @@ func compareBytes(_ left: ArraySlice<UInt8>, _ right: ArraySlice<UInt8>) -> Int 
     left.withUnsafeBytes { left in right.withUnsafeBytes { compareBytes(left, $0) } }
 }
 
-/// The keys a request speaks of: one key, or `[start, end)` where `end` may be absent.
+/// The keys that a request addresses: one key, or `[start, end)` where `end` may be absent.
 struct KeyRange {
-    /// What bounds the range above.
+    /// The upper bound of a range.
     enum Bound {
         /// The range holds its first key only.
         case single
-        /// Every key not below the first.
+        /// The range holds all keys from its first key on.
         case unbounded
-        /// Keys below this one.
+        /// The range holds the keys below this one.
         case before(ArraySlice<UInt8>)
     }
 
     /// The first key that may belong to the range.
     var start: ArraySlice<UInt8>
-    /// Where the range ends.
+    /// The upper bound.
     var bound: Bound
 
-    /// The range of a request: no `rangeEnd` means one key, `\0` every key from `key` on.
+    /// Creates the range of a request. An empty `rangeEnd` selects one key, and `\0` all keys from
+    /// `key` on.
     ///
-    /// With `key` = `\0` too it is every key, which needs no rule of its own: the empty key doesn't
-    /// exist, so no key is below `\0`.
+    /// If `key` is `\0` too, the range has all keys. That needs no special case, because the empty
+    /// key cannot exist and so no key is below `\0`.
     init(key: ArraySlice<UInt8>, rangeEnd: ArraySlice<UInt8>) {
         start = key
         if rangeEnd.isEmpty {

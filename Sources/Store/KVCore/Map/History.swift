@@ -1,11 +1,12 @@
 import Bounds
 
-/// Every change since the last compaction, in the order it happened.
+/// The revision history: every change since the last compaction, in the order of application.
 ///
-/// Append-only chunks of references: watches replay them, compaction trims from the front. A key's
-/// own versions hang on the tree by `VersionStorage.previous`, so there is no array per key.
+/// It consists of append-only chunks of references. Watches replay them, and compaction trims them
+/// from the front. A key's versions are linked from the tree through `VersionStorage.previous`, so
+/// there is no array per key.
 struct History {
-    /// A change and what a compaction that covers it gives back.
+    /// A change, with the space that compacting it frees.
     struct Change {
         let version: VersionStorage
         /// Logical bytes that all changes up to this one, since the store was made or restored,
@@ -24,7 +25,7 @@ struct History {
     }
 
     private var chunks: [Chunk] = []
-    /// The number of the first change still here; numbers never go back.
+    /// The number of the oldest retained change. Numbers only increase.
     private(set) var start = 0
     /// One more than the number of the newest change.
     private(set) var end = 0
@@ -54,9 +55,9 @@ struct History {
         return fork
     }
 
-    /// `reclaimedThrough` of the newest change.
+    /// The `reclaimedThrough` of the newest change.
     private(set) var reclaimedInAll: UInt64 = 0
-    /// `reclaimedThrough` of the newest change trimmed away.
+    /// The `reclaimedThrough` of the last trimmed change.
     private var dropped: UInt64 = 0
 
     /// The change with this number, which must be in `start..<end`.
@@ -92,7 +93,8 @@ struct History {
         return number > start ? self[number - 1].reclaimedThrough : dropped
     }
 
-    /// The first revision whose changes, with all before, have superseded so many logical bytes.
+    /// Returns the first revision up to which changes have superseded at least `bytes` logical
+    /// bytes.
     func revision(reclaiming bytes: UInt64) -> Int64? {
         var (low, high) = (start, end)
         while low < high {
@@ -102,16 +104,16 @@ struct History {
         return low < end ? self[low].version.modRevision : nil
     }
 
-    /// Forgets the oldest change and returns its version.
+    /// Removes the oldest change and returns its version.
     mutating func removeFirst() -> VersionStorage {
         let change = self[start]
         dropped = change.reclaimedThrough
-        // The chunk outlives its first changes, and would keep up to 1,023 values in memory.
+        // Clear the slot, because the chunk would otherwise retain up to 1,023 trimmed values.
         chunks[0].changes[start - firstChunkNumber] = Change(
             version: trimmedVersion.storage, reclaimedThrough: 0)
         start += 1
         if start - firstChunkNumber == Chunk.capacity {
-            // A memmove of references once per chunk.
+            // This moves only the chunk references, once per chunk.
             chunks.removeFirst()
             firstChunkNumber = start
         }
@@ -119,7 +121,7 @@ struct History {
     }
 }
 
-/// Takes the place of a trimmed change in its chunk; never read.
+/// The placeholder for a trimmed change in its chunk; never read.
 private let trimmedVersion = KeyVersion(
     VersionStorage.make(
         createRevision: 0, modRevision: 0, version: 0, lease: 0, subRevision: 0, previous: nil,

@@ -6,7 +6,8 @@ extension KeyRange {
         self.init(key: prefix.isEmpty ? [0] : prefix, rangeEnd: end ?? [0])
     }
 
-    /// What follows a prefix in the keys of this range that begin with it; nil if none does.
+    /// Returns the range of suffixes of this range's keys that begin with `prefix`, or nil if none
+    /// can.
     func suffixes(after prefix: [UInt8]) -> KeyRange? {
         let isInside = start.starts(with: prefix)
         guard isInside || (!isSingle && compareBytes(start, prefix[...]) < 0), !isEmpty else {

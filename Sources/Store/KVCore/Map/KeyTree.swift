@@ -1,6 +1,6 @@
 import Bounds
 
-/// What a ``KeyTree`` sorts by before it sorts by key.
+/// The primary sort criterion of a ``KeyTree``; ties are sorted by key.
 protocol TreeOrder {
     /// The leading component of a version's position.
     static func lead(of version: VersionStorage) -> Int64
@@ -12,20 +12,21 @@ enum KeyOrder: TreeOrder {
     static func lead(of version: VersionStorage) -> Int64 { 0 }
 }
 
-/// Sorted by lease, then by key: the keys of a lease stand side by side.
+/// Sorted by lease, then by key, so that the keys of a lease are adjacent.
 enum LeaseOrder: TreeOrder {
     @inline(__always)
     static func lead(of version: VersionStorage) -> Int64 { version.lease }
 }
 
-/// A place in the order of a ``KeyTree``.
+/// A position in the order of a ``KeyTree``.
 struct TreePosition {
     let lead: Int64
     /// Borrowed for the duration of the call the position is passed to.
     let bytes: UnsafeRawBufferPointer
 
-    /// Eight bytes of the key behind so many, zeroes where it ends, or with nil the lead: in the
-    /// order of the positions, as far as these begin alike and their heads differ.
+    /// Returns the eight key bytes after the common prefix, zero-padded, or the lead if
+    /// `commonKeyBytes` is nil. Positions that share the prefix and have different heads sort as
+    /// their heads do.
     @inline(__always)
     func head(behind commonKeyBytes: Int?) -> UInt64 {
         guard let commonKeyBytes else { return UInt64(bitPattern: lead) ^ 1 << 63 }
@@ -33,27 +34,27 @@ struct TreePosition {
     }
 }
 
-/// An ordered set of versions, at most one per position, with views that cost nothing to take.
+/// An ordered set of versions, at most one per position, with O(1) views.
 ///
-/// A B+tree whose nodes carry the epoch that made them: a node of the tree's own epoch is changed
-/// in place, any other is copied first. Taking a view raises the epoch. There is no test of
-/// reference counts, so nothing outside can make a put copy nodes.
+/// It is a copy-on-write B+tree. Each node carries the epoch in which it was created: a node of the
+/// current epoch is mutated in place, and any other is copied first. Taking a view increments the
+/// epoch. Reference counts are never tested, so an outside reference cannot make a put copy nodes.
 struct KeyTree<Order: TreeOrder> {
     private(set) var root: TreeNode
-    /// With `InnerNode.childrenAreLeaves` it tells each node's kind, from where the node is made on:
-    /// every downcast in this file follows one of the two.
+    /// Whether the root is a leaf. This and `InnerNode.childrenAreLeaves` record each node's class
+    /// from its creation, and every downcast in this file relies on one of them.
     private(set) var rootIsLeaf = true
     private(set) var epoch: UInt64 = 1
-    /// Entries in the tree.
+    /// The number of entries.
     private(set) var count = 0
-    /// Nodes copied since the tree was made, for tests and metrics.
+    /// The number of nodes copied since the tree was created, for tests and metrics.
     private(set) var nodeCopies = 0
-    /// Levels of nodes.
+    /// The number of levels.
     private(set) var height = 1
-    /// Changes so far, so that no ``Place`` is used behind one.
+    /// A mutation counter that detects the use of a stale ``Place``.
     private var generation = 0
 
-    /// Where a position stands in the tree, or would stand; good until the tree's next change.
+    /// The slot of a position, or its insertion point. It is valid until the tree's next mutation.
     struct Place {
         fileprivate let leaf: Unmanaged<LeafNode>
         fileprivate let index: Int
@@ -65,20 +66,21 @@ struct KeyTree<Order: TreeOrder> {
         root = LeafNode(epoch: 1)
     }
 
-    /// What a reader of this very state needs; the tree goes on without touching it.
+    /// Returns an immutable view of the current state, which later mutations do not affect.
     mutating func takeView() -> TreeView<Order> {
         epoch += 1
         generation += 1
         return TreeView(root: root, rootIsLeaf: rootIsLeaf)
     }
 
-    /// A tree with the same entries. Neither sees the other's changes, so each may have its own thread.
+    /// A tree with the same entries. Neither sees the other's changes, so each may have its own
+    /// thread.
     mutating func fork() -> KeyTree {
         _ = takeView()
         return self
     }
 
-    /// A reader of the present state, which must not outlive the tree's next change.
+    /// A reader of the current state, which is valid only until the tree's next mutation.
     var reader: TreeView<Order> { TreeView(root: root, rootIsLeaf: rootIsLeaf) }
 
     /// The entry at this position.
@@ -92,33 +94,34 @@ struct KeyTree<Order: TreeOrder> {
     ) -> Result {
         let (leaf, index, isTaken) = reader.locate(TreePosition(lead: lead, bytes: bytes))
         guard isTaken else { return body(nil) }
-        // The tree holds the leaf, and the leaf the version.
+        // The tree retains the leaf, and the leaf retains the version.
         return leaf._withUnsafeGuaranteedRef { $0.slots[index]._withUnsafeGuaranteedRef(body) }
     }
 
-    /// Where a position is. To put something there later takes no second search.
+    /// Finds the slot of a position, so that a later `put` needs no second search.
     func locate(lead: Int64 = 0, _ bytes: UnsafeRawBufferPointer) -> Place {
         let (leaf, index, isTaken) = reader.locate(TreePosition(lead: lead, bytes: bytes))
         return Place(leaf: leaf, index: index, isTaken: isTaken, generation: generation)
     }
 
-    /// Calls `body` with the entry at a place, which must not outlive the call.
+    /// Calls `body` with the entry in a located slot. The entry must not outlive the call.
     func withVersion<Result>(at place: Place, _ body: (VersionStorage?) -> Result) -> Result {
-        precondition(place.generation == generation, "the tree has changed")
+        precondition(place.generation == generation, "the tree changed after the slot was located")
         guard place.isTaken else { return body(nil) }
-        // The tree holds the leaf, which it hasn't changed since, and the leaf the version.
+        // The unchanged tree retains the leaf, and the leaf retains the version.
         return place.leaf._withUnsafeGuaranteedRef {
             $0.slots[place.index]._withUnsafeGuaranteedRef(body)
         }
     }
 
-    /// Puts `version` at the place of its position and returns what it replaced there.
+    /// Stores `version` in the slot located for its position, and returns the entry that it
+    /// replaced.
     @discardableResult
     mutating func put(_ version: VersionStorage, at place: Place) -> VersionStorage? {
-        precondition(place.generation == generation, "the tree has changed")
+        precondition(place.generation == generation, "the tree changed after the slot was located")
         var replaced: VersionStorage?
-        // As in `withVersion(at:)`. A leaf of this epoch has parents of this epoch: it may be changed
-        // without a way down to it.
+        // The unchanged tree retains the leaf. A leaf of this epoch has only ancestors of this
+        // epoch, so it can be mutated without descending from the root.
         let isDone = place.leaf._withUnsafeGuaranteedRef { leaf in
             guard leaf.epoch == epoch else { return false }
             if place.isTaken {
@@ -217,7 +220,7 @@ struct KeyTree<Order: TreeOrder> {
         return replaced
     }
 
-    /// Takes the entry at the position of `version` out.
+    /// Removes and returns the entry at the position of `version`.
     @discardableResult
     mutating func remove(positionOf version: VersionStorage) -> VersionStorage? {
         generation += 1
@@ -237,7 +240,7 @@ struct KeyTree<Order: TreeOrder> {
         return removed
     }
 
-    /// The same node if this tree may change it, else a copy it may change.
+    /// Returns the node itself if it belongs to the current epoch, and otherwise a mutable copy.
     private mutating func writable(_ node: TreeNode, isLeaf: Bool) -> TreeNode {
         if node.epoch == epoch { return node }
         nodeCopies += 1
@@ -247,7 +250,7 @@ struct KeyTree<Order: TreeOrder> {
             : unsafeDowncast(node, to: InnerNode.self).copy(epoch: epoch)
     }
 
-    /// Child `index` of a node this tree may change, made changeable too.
+    /// Returns a mutable child of a mutable node, copying the child if necessary.
     private mutating func writableChild(_ node: InnerNode, _ index: Int) -> TreeNode {
         let child = node.children[index].takeUnretainedValue()
         if child.epoch == epoch { return child }
@@ -282,7 +285,8 @@ struct KeyTree<Order: TreeOrder> {
             return nil
         }
         Bound.innerNodes.reached()
-        // Ascending inserts leave full nodes behind them instead of half-full ones.
+        // Split at the end for ascending inserts, which leaves full nodes instead of half-full
+        // ones.
         let middle = index == inner.count - 1 ? inner.count - 1 : inner.count / 2
         let right = InnerNode(epoch: epoch, childrenAreLeaves: inner.childrenAreLeaves)
         let separator = inner.moveTail(from: middle, to: right)
@@ -344,11 +348,12 @@ struct KeyTree<Order: TreeOrder> {
         return removed
     }
 
-    /// Joins a child that has become a quarter full with a neighbour if both fit into three
-    /// quarters, so that neither the next put nor the next removal undoes it.
+    /// Merges a child that is at most a quarter full with a neighbour, if together they fill at
+    /// most three quarters. That margin keeps the next put or removal from undoing the merge.
     private mutating func mergeIfSparse(_ inner: InnerNode, _ index: Int) {
         let capacity = inner.childrenAreLeaves ? LeafNode.capacity : InnerNode.capacity
-        // `inner` owns a reference to each child in `0..<count`, and isn't changed while they are asked.
+        // `inner` owns a reference to each child in `0..<count`, and does not change during these
+        // reads.
         let own = inner.children[index]._withUnsafeGuaranteedRef { $0.count }
         guard own <= capacity / 4, inner.count > 1 else { return }
         let leftIndex = index == 0 ? 0 : index - 1
@@ -370,15 +375,15 @@ struct KeyTree<Order: TreeOrder> {
 }
 
 extension KeyTree {
-    /// Builds a tree from entries that come in order, without searching.
+    /// Builds a tree from sorted entries, without searching.
     struct Builder {
-        /// Entries per leaf: full enough to be small, with room for the puts that follow.
+        /// The entries per leaf: enough for a compact tree, with spare capacity for later puts.
         static var fill: Int { LeafNode.capacity * 7 / 8 }
 
         private var leaves: [LeafNode] = []
         private var count = 0
 
-        /// Adds an entry, which must stand behind the last one.
+        /// Adds an entry, which must sort after the last one.
         mutating func append(_ version: VersionStorage) {
             if leaves.isEmpty || leaves[leaves.count - 1].count == Builder.fill {
                 leaves.append(LeafNode(epoch: 1))

@@ -1,9 +1,9 @@
-/// A node of a ``KeyTree``, of either kind.
+/// The base class of the leaves and inner nodes of a ``KeyTree``.
 ///
-/// A node is changed only by the tree whose epoch it carries; taking a view raises the tree's
-/// epoch, so whatever a view can reach never changes again. The slots are raw memory because a
-/// lookup must not touch reference counts: the memory belongs to the node alone, slots
-/// `0..<count` are initialised and own one reference each, and `deinit` gives them back.
+/// Only the tree with the node's epoch mutates it. Taking a view increments the tree's epoch, so
+/// nodes that a view can reach never change again. The slots are raw memory, because a lookup must
+/// not touch reference counts. The node owns that memory: slots `0..<count` are initialised and
+/// hold one reference each, which `deinit` releases.
 class TreeNode {
     /// The tree's epoch when this node was made.
     let epoch: UInt64
@@ -11,8 +11,8 @@ class TreeNode {
     final var count = 0
     /// Entries at or below this node that are not deletions.
     final var liveCount = 0
-    /// No key at or below this node was created or deleted after this revision, so `liveCount` holds
-    /// for every revision from here on.
+    /// No key at or below this node was created or deleted after this revision, so `liveCount`
+    /// holds for every revision from here on.
     final var existenceRevision: Int64 = 0
 
     init(epoch: UInt64) {
@@ -28,17 +28,17 @@ class TreeNode {
 
 /// A node that holds versions in the order of the tree.
 ///
-/// A version's key is far away in memory: to find one of a million by halving means to wait for six
-/// of them. So a leaf knows a byte of each key's hash, all in one line of the cache, and looks only
-/// at those keys whose byte is right.
+/// Reading a version's key is a cache miss, and a binary search of a leaf takes six of them. A leaf
+/// therefore stores one hash byte per key, all in one cache line, and compares only the keys whose
+/// byte matches.
 final class LeafNode: TreeNode {
-    /// Slots of a leaf.
+    /// The number of slots in a leaf.
     static let capacity = 64
     private static let cacheLineBytes = 64
 
     let slots: UnsafeMutablePointer<Unmanaged<VersionStorage>>
-    /// The ``KeyTag`` of each slot's key, where the allocation begins. All are initialised, those
-    /// from `count` on with whatever.
+    /// The ``KeyTag`` of each slot's key, at the start of the allocation. All tags are initialised;
+    /// those from `count` on have arbitrary values.
     private let tags: UnsafeMutablePointer<UInt8>
 
     /// The ``ExistenceStamp`` of each slot, after the slots.
@@ -48,7 +48,7 @@ final class LeafNode: TreeNode {
     }
 
     override init(epoch: UInt64) {
-        // Side by side, the tags in one line of the cache.
+        // One allocation holds tags, slots and stamps. The tags fill one cache line.
         let capacity = LeafNode.capacity
         let stampsOffset = capacity + capacity * MemoryLayout<Unmanaged<VersionStorage>>.stride
         let room = UnsafeMutableRawPointer.allocate(
@@ -78,13 +78,13 @@ final class LeafNode: TreeNode {
         return node
     }
 
-    /// Asks for all versions at once, before they are visited to count a reference more or less:
-    /// the processor doesn't look ahead of a counted reference.
+    /// Prefetches all versions before they are retained or released, because the CPU does not read
+    /// ahead of a reference count update.
     private func prefetchReferenceCounts() {
         for index in 0..<count { slots[index].prefetchReferenceCount() }
     }
 
-    /// Puts `version` in front of slot `index`.
+    /// Inserts `version` before slot `index`.
     func insert(_ version: VersionStorage, at index: Int) {
         precondition(count < LeafNode.capacity && index <= count)
         move(count - index, to: index + 1, from: self, at: index)
@@ -95,8 +95,7 @@ final class LeafNode: TreeNode {
         adjustLiveCount(by: version.liveCount, at: version.existenceRevision)
     }
 
-    /// Puts `version`, whose key is the same, in the place of slot `index` and returns what was
-    /// there.
+    /// Replaces the version in slot `index` with one of the same key, and returns the old version.
     func replace(at index: Int, with version: VersionStorage) -> VersionStorage {
         precondition(index < count)
         let old = slots[index].takeRetainedValue()
@@ -108,7 +107,7 @@ final class LeafNode: TreeNode {
         return old
     }
 
-    /// Takes slot `index` out.
+    /// Removes slot `index` and returns its version.
     func remove(at index: Int) -> VersionStorage {
         precondition(index < count)
         let old = slots[index].takeRetainedValue()
@@ -129,7 +128,7 @@ final class LeafNode: TreeNode {
         count = index
     }
 
-    /// Moves every slot of `other`, which this tree may change too, behind the own ones.
+    /// Moves all slots of `other`, which must be mutable too, to the end of this leaf.
     func append(movingFrom other: LeafNode) {
         precondition(count + other.count <= LeafNode.capacity)
         move(other.count, to: count, from: other, at: 0)
@@ -138,7 +137,7 @@ final class LeafNode: TreeNode {
         other.count = 0
     }
 
-    /// Moves so many slots of `source`, which may be this leaf, with all that is known of them.
+    /// Moves `moved` slots of `source`, which may be this leaf, with their tags and stamps.
     private func move(_ moved: Int, to index: Int, from source: LeafNode, at start: Int) {
         (slots + index).update(from: source.slots + start, count: moved)
         (tags + index).update(from: source.tags + start, count: moved)
@@ -152,9 +151,9 @@ final class LeafNode: TreeNode {
         let pattern = ones &* UInt64(tag)
         var base = 0
         while base < count {
-            // `tags` has `capacity` bytes, a multiple of eight, and begins at a line of the cache.
+            // `tags` has `capacity` bytes, a multiple of eight, and is aligned to a cache line.
             let word = UnsafeRawPointer(tags).load(fromByteOffset: base, as: UInt64.self)
-            // The high bit of each byte that is as wanted, and perhaps of some above such a byte.
+            // Sets the high bit of each matching byte, with possible false positives above a match.
             let difference = word.littleEndian ^ pattern
             var hits = (difference &- ones) & ~difference & (ones &* 0x80)
             while hits != 0 {
@@ -173,8 +172,8 @@ final class LeafNode: TreeNode {
 enum KeyTag {
     @inline(__always)
     static func of(_ key: UnsafeRawBufferPointer) -> UInt8 {
-        // Keys often differ in a digit only: each word's bits are spread by an odd factor (2⁶⁴
-        // divided by the golden ratio) and folded, for in a product the high bits know of all others.
+        // Keys often differ in only one digit. Multiply each word by an odd factor (2⁶⁴ divided by
+        // the golden ratio) and fold, because the high bits of a product depend on all input bits.
         var hash = UInt64(truncatingIfNeeded: key.count)
         var offset = 0
         while offset < key.count {
@@ -227,7 +226,8 @@ final class Separator: ManagedBuffer<SeparatorHeader, UInt8> {
         return unsafeDowncast(buffer, to: Separator.self)
     }
 
-    /// So many bytes of the key it shares with another separator; nil if their leads differ.
+    /// Returns the length of the key prefix shared with another separator, or nil if their leads
+    /// differ.
     func commonKeyBytes(with other: Separator) -> Int? {
         withParts { lead, key in
             other.withParts { otherLead, otherKey in
@@ -245,7 +245,7 @@ final class Separator: ManagedBuffer<SeparatorHeader, UInt8> {
         withParts { TreePosition(lead: $0, bytes: $1).head(behind: commonKeyBytes) }
     }
 
-    /// Where `position` stands relative to this separator: negative if below it.
+    /// Compares `position` with this separator; the result is negative if the position is below it.
     @inline(__always)
     func order(of position: TreePosition) -> Int {
         withParts { lead, key in
@@ -254,8 +254,8 @@ final class Separator: ManagedBuffer<SeparatorHeader, UInt8> {
         }
     }
 
-    /// Where `position` stands relative to all separators that begin as this one does: negative if
-    /// below them, zero if it begins so too.
+    /// Compares `position` with the lead and first `commonKeyBytes` of this separator. The result
+    /// is negative if the position is below that prefix, and zero if it shares it.
     @inline(__always)
     func order(of position: TreePosition, upTo commonKeyBytes: Int) -> Int {
         withParts { lead, key in
@@ -270,7 +270,7 @@ final class Separator: ManagedBuffer<SeparatorHeader, UInt8> {
     @inline(__always)
     private func withParts<Result>(_ body: (Int64, UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeMutablePointers { header, elements in
-            // `make` wrote as many bytes as the header says.
+            // `make` initialised `length` bytes.
             body(
                 header.pointee.lead,
                 UnsafeRawBufferPointer(start: elements, count: header.pointee.length))
@@ -280,17 +280,17 @@ final class Separator: ManagedBuffer<SeparatorHeader, UInt8> {
 
 /// A node that holds children; `separators[i]` is the smallest position of `children[i + 1]`.
 ///
-/// To look at a separator is a trip to memory of its own. What distinguishes most of them are a few
-/// bytes behind those that all begin with: these stand side by side in `heads`.
+/// Reading a separator is a cache miss. Most separators differ within a few bytes after their
+/// common prefix, so `heads` stores those bytes contiguously.
 final class InnerNode: TreeNode {
-    /// Children of an inner node.
+    /// The maximum number of children.
     static let capacity = 64
 
     let children: UnsafeMutablePointer<Unmanaged<TreeNode>>
     let separators: UnsafeMutablePointer<Unmanaged<Separator>>
     /// The ``TreePosition/head(behind:)`` of each separator.
     private let heads: UnsafeMutablePointer<UInt64>
-    /// So many bytes of the key are the same in all separators; nil if not even their lead is.
+    /// The length of the key prefix that all separators share, or nil if their leads differ.
     private var commonKeyBytes: Int?
     /// Whether the children are leaves.
     let childrenAreLeaves: Bool
@@ -340,7 +340,7 @@ final class InnerNode: TreeNode {
         count = 1
     }
 
-    /// Puts `child`, whose smallest position is `separator`, behind child `index`.
+    /// Inserts `child`, whose smallest position is `separator`, after child `index`.
     func insert(_ child: TreeNode, separator: Separator, after index: Int) {
         precondition(count < InnerNode.capacity && index < count)
         (children + index + 2).update(from: children + index + 1, count: count - index - 1)
@@ -351,14 +351,14 @@ final class InnerNode: TreeNode {
         noteHeads()
     }
 
-    /// Puts `child` in the place of child `index`.
+    /// Replaces child `index`.
     func replaceChild(at index: Int, with child: TreeNode) {
         precondition(index < count)
         children[index].release()
         children[index] = Unmanaged.passRetained(child)
     }
 
-    /// Takes child `index` > 0 and the separator in front of it out.
+    /// Removes child `index` > 0 and the separator before it.
     func removeChild(at index: Int) {
         precondition(index > 0 && index < count)
         children[index].release()
@@ -369,8 +369,8 @@ final class InnerNode: TreeNode {
         noteHeads()
     }
 
-    /// Moves the children from `index` > 0 on into an empty node and returns the separator that
-    /// stood in front of them.
+    /// Moves the children from `index` > 0 on into an empty node, and returns the separator that
+    /// preceded them.
     func moveTail(from index: Int, to other: InnerNode) -> Separator {
         precondition(index > 0 && index < count && other.count == 0)
         other.children.update(from: children + index, count: count - index)
@@ -382,7 +382,7 @@ final class InnerNode: TreeNode {
         return separators[index - 1].takeRetainedValue()
     }
 
-    /// Moves every child of `other`, which this tree may change too, behind the own ones.
+    /// Moves all children of `other`, which must be mutable too, to the end of this node.
     func append(movingFrom other: InnerNode, separator: Separator) {
         precondition(count + other.count <= InnerNode.capacity && count > 0 && other.count > 0)
         separators[count - 1] = Unmanaged.passRetained(separator)
@@ -394,11 +394,11 @@ final class InnerNode: TreeNode {
         noteHeads()
     }
 
-    /// Writes the heads of all separators anew: what they have in common may be something else now.
+    /// Recomputes the heads of all separators, because their common prefix may have changed.
     private func noteHeads() {
         let separators = UnsafeBufferPointer(start: separators, count: count - 1)
         guard let first = separators.first, let last = separators.last else { return }
-        // They are in order: what the outermost begin with, all do.
+        // The separators are sorted, so all share the common prefix of the first and the last.
         commonKeyBytes = first._withUnsafeGuaranteedRef { first in
             last._withUnsafeGuaranteedRef { first.commonKeyBytes(with: $0) }
         }
@@ -413,7 +413,8 @@ final class InnerNode: TreeNode {
         var low = 0
         var high = count - 1
         guard low < high else { return low }
-        // This node owns a reference to each separator below `count - 1`, here and further down.
+        // This node owns a reference to each separator below `count - 1`, which also covers the
+        // search below.
         if let commonKeyBytes {
             let order = separators[0]._withUnsafeGuaranteedRef {
                 $0.order(of: position, upTo: commonKeyBytes)

@@ -2,7 +2,7 @@ import CPrefetch
 
 /// The fixed part of a version; key and value bytes follow it in the same allocation.
 struct VersionHeader {
-    /// The revision that created the key's present life.
+    /// The revision at which the key was last created.
     let createRevision: Int64
     /// The revision of this change.
     let modRevision: Int64
@@ -10,7 +10,7 @@ struct VersionHeader {
     let version: Int64
     /// The lease the key is attached to, 0 for none.
     let lease: Int64
-    /// The version this one replaced, until compaction cuts it off.
+    /// The version that this one replaced, until compaction unlinks it.
     var previous: VersionStorage?
     /// The change's position among those of its revision.
     let subRevision: UInt32
@@ -20,19 +20,19 @@ struct VersionHeader {
 
 /// One version of one key, in one allocation.
 ///
-/// Everything is written before the object is shared, and but for `header.previous` never again.
-/// That one is written by the owner of the store only, when it trims below a compaction, and only
-/// once no view can still follow it (`Store.compactStep(budget:)`). That makes the object safe to
-/// read from any thread, which the types that carry it across rely on.
+/// All fields are written before the object is shared, and only `header.previous` changes
+/// afterwards. Only the store's owner writes it, when it trims after a compaction and no view can
+/// still follow the link (`Store.compactStep(budget:)`). The object is therefore safe to read from
+/// any thread, which the `Sendable` types that contain it rely on.
 final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
-    /// A version whose key and value bytes are written by `fill`, which gets exactly the room for
-    /// them, the key first.
+    /// Creates a version. `fill` receives a buffer of the exact size, and must write the key and
+    /// then the value.
     static func make(
         createRevision: Int64, modRevision: Int64, version: Int64, lease: Int64,
         subRevision: UInt32, previous: VersionStorage?,
         keyLength: Int, valueLength: Int, fill: (UnsafeMutableRawBufferPointer) -> Void
     ) -> VersionStorage {
-        // Made where it belongs: a copy would count a reference to `previous` once more.
+        // Initialise the header in place, because a copy would retain `previous` once more.
         let buffer = VersionStorage.create(minimumCapacity: keyLength + valueLength) { _ in
             VersionHeader(
                 createRevision: createRevision, modRevision: modRevision, version: version,
@@ -58,7 +58,8 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
             lease: lease, subRevision: subRevision, previous: previous,
             keyLength: key.count, valueLength: value.count
         ) { room in
-            // `room` is exactly as long as both, and neither overlaps a fresh allocation.
+            // The buffer is exactly as long as key and value, and neither can overlap a new
+            // allocation.
             if let base = room.baseAddress {
                 if let bytes = key.baseAddress {
                     base.copyMemory(from: bytes, byteCount: key.count)
@@ -70,8 +71,8 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
         }
     }
 
-    /// Links the version to the one that it took the place of in the tree, whose reference becomes
-    /// its own.
+    /// Links this version to the one that it replaced in the tree, taking over the tree's
+    /// reference.
     func follow(_ replaced: consuming VersionStorage?) {
         withUnsafeMutablePointerToHeader { $0.pointee.previous = replaced.take() }
     }
@@ -84,13 +85,13 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
         }
     }
 
-    /// Cuts the older versions off and returns them.
+    /// Unlinks the older versions and returns them.
     func takePrevious() -> VersionStorage? {
         withUnsafeMutablePointerToHeader { $0.pointee.previous.take() }
     }
 
-    // Past the pointer: `header` itself is checked for exclusive access each time, at some 80
-    // instructions, and nothing changes it while it is read.
+    // Read through the pointer, because each access to `header` has an exclusivity check of about
+    // 80 instructions. Nothing mutates the header during the read.
     @inline(__always) private func field<Value>(_ path: (borrowing VersionHeader) -> Value) -> Value
     {
         withUnsafeMutablePointerToHeader { path($0.pointee) }
@@ -102,7 +103,7 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
     @inline(__always) var lease: Int64 { field { $0.lease } }
     @inline(__always) var subRevision: UInt32 { field { $0.subRevision } }
     @inline(__always) var previous: VersionStorage? { field { $0.previous } }
-    /// For walks whose view holds what they visit.
+    /// The previous version without a retain, for scans whose view keeps it alive.
     @inline(__always) var unretainedPrevious: Unmanaged<VersionStorage>? {
         field { $0.previous.map(Unmanaged.passUnretained) }
     }
@@ -110,11 +111,11 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
     @inline(__always) var keyLength: Int { Int(field { $0.keyLength }) }
     @inline(__always) var valueLength: Int { Int(field { $0.valueLength }) }
 
-    /// What the version counts towards the quota: its bytes and a fixed share for bookkeeping.
+    /// The quota charged for the version: its key and value bytes plus a fixed overhead.
     var logicalBytes: UInt64 { UInt64(keyLength + valueLength) + StoreLimits.versionOverheadBytes }
 
-    // `make` allocated room for as many bytes as the header says, and `fill` wrote them all; the
-    // buffer lives as long as `self`, which the closures below don't outlive.
+    // `make` allocated the key and value lengths in the header, and `fill` initialised them. The
+    // buffer lives as long as `self`, which the closures below do not outlive.
     /// The key's bytes, valid during `body`.
     @inline(__always)
     func withKey<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
@@ -134,7 +135,7 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
         }
     }
 
-    /// Key and value bytes, one behind the other, valid during `body`.
+    /// The key bytes followed by the value bytes, valid during `body`.
     func withContents<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeMutablePointers { header, elements in
             let count = Int(header.pointee.keyLength) + Int(header.pointee.valueLength)
@@ -142,8 +143,8 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
         }
     }
 
-    /// The version of this key that was current at `revision`, a deletion included; nil if the key
-    /// didn't exist yet or what it was is compacted away.
+    /// Returns the version of this key that was current at `revision`, which may be a tombstone.
+    /// Returns nil if the key did not exist yet or that version has been compacted.
     func version(at revision: Int64) -> VersionStorage? {
         if modRevision <= revision { return self }
         var candidate = previous
@@ -155,24 +156,25 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
 }
 
 extension Unmanaged<VersionStorage> {
-    /// What a version of 256 bytes takes. The processor asks for the rest of a longer one by itself.
+    /// The size of a version with a 256-byte value. The CPU prefetches the rest of a longer one by
+    /// itself.
     private static var prefetchedBytes: Int { 384 }
 
-    /// Asks for the version's memory ahead of its use. Versions that are visited in order lie
-    /// anywhere: with this a snapshot's content is encoded in half the time.
+    /// Prefetches the version. Consecutive versions are scattered in memory, and prefetching halves
+    /// the time to encode a snapshot's content.
     @inline(__always) func prefetch() { martlet_prefetch(toOpaque(), Self.prefetchedBytes) }
 
-    /// Asks for the header and the start of the key.
+    /// Prefetches the header and the start of the key.
     @inline(__always) func prefetchKey() { martlet_prefetch(toOpaque(), 128) }
 
-    /// Asks for where references are counted.
+    /// Prefetches the reference count.
     @inline(__always) func prefetchReferenceCount() { martlet_prefetch(toOpaque(), 1) }
 }
 
-/// One version of one key: what a put stored, or the mark a deletion left.
+/// One version of one key: the key-value that a put stored, or the tombstone of a deletion.
 ///
-/// A cheap reference; the bytes live as long as anybody holds one. `@unchecked Sendable` because all
-/// it gives access to is immutable, see `VersionStorage`.
+/// It is a cheap reference that keeps the bytes alive. It is `@unchecked Sendable` because it
+/// exposes only immutable data; see `VersionStorage`.
 public struct KeyVersion: @unchecked Sendable {
     let storage: VersionStorage
 
@@ -180,7 +182,7 @@ public struct KeyVersion: @unchecked Sendable {
         self.storage = storage
     }
 
-    /// The key.
+    /// A copy of the key's bytes.
     public var key: [UInt8] { storage.withKey { [UInt8]($0) } }
     /// The key's bytes, valid during `body`.
     @inline(__always) public func withKey(_ body: (UnsafeRawBufferPointer) -> Void) {
@@ -188,7 +190,7 @@ public struct KeyVersion: @unchecked Sendable {
     }
     /// The value; empty for a deletion.
     public var value: [UInt8] { storage.withValue { [UInt8]($0) } }
-    /// The revision that created the key's present life; 0 for a deletion.
+    /// The revision at which the key was last created; 0 for a deletion.
     public var createRevision: Int64 { storage.createRevision }
     /// The revision of this change.
     public var modRevision: Int64 { storage.modRevision }
@@ -198,6 +200,6 @@ public struct KeyVersion: @unchecked Sendable {
     public var lease: Int64 { storage.lease }
     /// Whether the change deleted the key.
     public var isDeletion: Bool { storage.isTombstone }
-    /// Bytes of key and value.
+    /// The combined length of the key and the value.
     public var byteCount: Int { storage.keyLength + storage.valueLength }
 }

@@ -2,13 +2,13 @@ import EtcdWire
 
 // Counting the keys of a range without visiting them.
 //
-// Each node knows how many of its keys are live now, and the last revision that created or deleted
-// one of them. A count at revision R takes whole nodes that have not changed in this way since R, and
-// looks only at the keys that have: O(log n) at the newest revision, and one more step for each key of
-// the range that was created or deleted since. Updates of existing keys cost nothing.
+// Each node stores its number of live keys, and the last revision that created or deleted one of
+// them. A count at revision R adds whole nodes that have had no creation or deletion since R, and
+// examines only the keys that have. That is O(log n) at the newest revision, plus one step for each
+// key of the range that was created or deleted since R. Updates of existing keys cost nothing.
 
 extension VersionStorage {
-    /// 1, or 0 for a deletion.
+    /// 1 for a live key, 0 for a tombstone.
     @inline(__always) var liveCount: Int { isTombstone ? 0 : 1 }
 
     /// The revision since which the key has existed without interruption, or has been deleted.
@@ -20,7 +20,7 @@ extension VersionStorage {
     }
 }
 
-/// What a leaf knows of an entry's existence without a cache miss: whether it is live, and the low
+/// A summary of an entry that a leaf can read without a cache miss: whether it is live, and the low
 /// 15 bits of its `existenceRevision`.
 struct ExistenceStamp {
     private let bits: UInt16
@@ -36,7 +36,7 @@ struct ExistenceStamp {
     ///
     /// - Parameter newest: the leaf's `existenceRevision`.
     func mayHaveChanged(after revision: Int64, newest: Int64) -> Bool {
-        // Truncation can only make the entry look younger than it is.
+        // Truncating to 15 bits can only underestimate the age, which is safe.
         let age = (UInt16(truncatingIfNeeded: newest) &- bits >> 1) & 0x7fff
         return newest - Int64(age) > revision
     }
@@ -86,7 +86,7 @@ struct KeyCounter {
 }
 
 extension TreeView {
-    /// The slots of a leaf that lie in a span.
+    /// Returns the slots of a leaf that are within a span.
     static func slots(of leaf: LeafNode, in span: TreeSpan) -> Range<Int> {
         let first = span.lower.map { search(leaf, $0).index } ?? 0
         return first..<max(first, span.upper.map { search(leaf, $0).index } ?? leaf.count)
@@ -106,7 +106,9 @@ extension TreeView {
     /// The live entries of a span.
     func liveCount(_ span: TreeSpan) -> Int {
         var counter = KeyCounter(revision: .max, budget: 0)
-        count(span, &counter) { _, _ in preconditionFailure("nothing changed after the end") }
+        count(span, &counter) { _, _ in
+            preconditionFailure("a key changed after the maximum revision")
+        }
         return counter.count
     }
 

@@ -2,7 +2,7 @@ import Bounds
 import EtcdWire
 import Synchronization
 
-/// How far down the chains of versions a view may go, and whether it is still in use.
+/// Records how far back a view may follow version chains, and whether the view is still in use.
 final class ViewFloor: Sendable {
     /// The compacted revision when the view was taken: the view follows `previous` of newer
     /// versions only.
@@ -14,7 +14,7 @@ final class ViewFloor: Sendable {
     }
 }
 
-/// Releases its floor with the last copy of the view.
+/// Marks a view's floor as released when the last copy of the view is destroyed.
 final class ViewLifetime: Sendable {
     let floor: ViewFloor
 
@@ -23,19 +23,19 @@ final class ViewLifetime: Sendable {
     }
 
     deinit {
-        // Releasing: all the view's reads come before the owner sees it and trims.
+        // Release ordering makes all of the view's reads happen before the store's owner trims.
         floor.isReleased.store(true, ordering: .releasing)
     }
 }
 
-/// The store as it was at one moment, readable on any thread while the store goes on.
+/// The store at one point in time, readable on any thread while the store changes.
 ///
-/// Taking one costs nothing; keeping it holds back trimming and the memory of what has changed
-/// since, so its holder bounds its age.
+/// Taking a view is O(1). Keeping it delays trimming and retains everything that has changed since,
+/// so its holder must limit its age.
 public struct StoreView: Sendable {
     /// The revision of the newest change in the view.
     public let revision: Int64
-    /// Reads below this revision are refused.
+    /// The compacted revision; reads below it are rejected.
     public let compactedRevision: Int64
     /// The log index of the newest entry in the view.
     public let appliedIndex: UInt64
@@ -43,18 +43,18 @@ public struct StoreView: Sendable {
     public let appliedTerm: UInt64
     /// The time of the newest entry in the view that has one.
     let appliedTime: UInt64
-    /// What all members went by.
+    /// The cluster version and quota when the view was taken.
     let rules: ClusterRules
-    /// The cluster version at that moment.
+    /// The cluster version when the view was taken.
     package var clusterVersion: UInt32 { rules.version }
-    /// Users and roles at that moment.
+    /// The users and roles when the view was taken.
     public var auth: AuthState { authBox.value }
     var authBox: Boxed<AuthState>
     let raisedAlarms: [Alarm]
     let refusedBytes: UInt64
-    /// The store's rolling hash at that moment.
+    /// The store's rolling hash when the view was taken.
     public let stateHash: UInt64
-    /// The members at that moment, by ascending id.
+    /// The members when the view was taken, in ascending order of ID.
     public var members: [ClusterMember] { membership.members }
 
     let memory: MemoryView
@@ -75,15 +75,16 @@ public struct StoreView: Sendable {
         return view
     }
 
-    /// Answers a range on the view's state.
+    /// Executes a range request on the view.
     public func range(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
         try Validation.check(request)
-        // Without this the lifetime may end at its last use, which is before the reads.
+        // Keep the view alive until the reads finish; it could otherwise be released before them.
         defer { withExtendedLifetime(lifetime) {} }
         return try reader.range(request)
     }
 
-    /// A hash of everything visible at `revision` and above the last compaction (0: the view's).
+    /// Computes HashKV: a hash of all versions from the last compaction up to `revision`, or up to
+    /// the view's revision for 0.
     public func hashKV(revision requested: Int64) throws(EtcdError) -> HashKVResult {
         defer { withExtendedLifetime(lifetime) {} }
         return try reader.hashKV(revision: requested)
@@ -91,8 +92,8 @@ public struct StoreView: Sendable {
 }
 
 extension Store {
-    /// The present state, for a reader on another thread. Costs O(1) now, and one copy of each
-    /// tree node that later changes touch first.
+    /// Returns a view of the current state for a reader on another thread. It costs O(1) now, and
+    /// one copy of each tree node that is mutated later.
     public mutating func takeView() -> StoreView {
         viewFloors.removeAll { $0.isReleased.load(ordering: .acquiring) }
         let floor = ViewFloor(compactedRevision: compactedRevision)
@@ -109,7 +110,7 @@ extension Store {
             lifetime: ViewLifetime(floor))
     }
 
-    /// How far a trimming step came.
+    /// The result of a trimming step.
     public enum CompactStepResult: Equatable, Sendable {
         /// Nothing below the compacted revision is left.
         case finished
@@ -121,12 +122,12 @@ extension Store {
 
     /// Trims at most `budget` changes that a compaction has made unreachable.
     ///
-    /// Reads below the compacted revision are refused from the moment the compaction applies, so
-    /// when and how far this runs shows in memory only.
+    /// Reads below the compacted revision are rejected as soon as the compaction is applied, so the
+    /// progress of trimming affects only memory use.
     public mutating func compactStep(budget: Int) -> CompactStepResult {
         viewFloors.removeAll { $0.isReleased.load(ordering: .acquiring) }
-        // A view follows `previous` only of versions newer than its floor, and below `target` only
-        // versions older than every floor are cut: they never touch the same field.
+        // A view follows `previous` only for versions newer than its floor, and trimming unlinks
+        // only versions older than every floor. They therefore never access the same field.
         let target = viewFloors.reduce(compactedRevision) { min($0, $1.compactedRevision) }
         var remaining = budget
         while history.start < history.end {

@@ -1,8 +1,8 @@
 /// A reader of one state of a ``KeyTree``.
 ///
-/// One that came from `takeView` may be used on any thread, since the nodes it reaches are of an
-/// epoch the tree has left and never change again; hence `@unchecked Sendable`. One that came from
-/// `reader` stays inside the call that made it.
+/// A view from `takeView` may be used on any thread, because its nodes belong to a past epoch and
+/// never change again; hence `@unchecked Sendable`. A view from `reader` must not escape the
+/// function that obtained it.
 struct TreeView<Order: TreeOrder>: @unchecked Sendable {
     let root: TreeNode
     let rootIsLeaf: Bool
@@ -29,7 +29,7 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
     /// The entry at this position.
     func find(_ position: TreePosition) -> VersionStorage? {
         let (leaf, index, isTaken) = locate(position)
-        // The view holds the leaf.
+        // The view retains the leaf.
         return isTaken
             ? leaf._withUnsafeGuaranteedRef { $0.slots[index].takeUnretainedValue() } : nil
     }
@@ -40,8 +40,8 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
     func locate(
         _ position: TreePosition
     ) -> (leaf: Unmanaged<LeafNode>, index: Int, isTaken: Bool) {
-        // Unmanaged all the way down: the root keeps every node alive, and counting references
-        // on a path would cost more than comparing keys.
+        // Descend with unmanaged references. The root keeps every node alive, and retaining the
+        // path would cost more than comparing keys.
         var node = Unmanaged.passUnretained(root)
         var isLeaf = rootIsLeaf
         while !isLeaf {
@@ -59,7 +59,7 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
             }
             if let taken { return (.passUnretained(leaf), taken, true) }
             let (index, found) = TreeView.search(leaf, position)
-            precondition(!found, "a tag is of another key")
+            precondition(!found, "a key is in the leaf, but its tag does not match")
             return (.passUnretained(leaf), index, false)
         }
     }
@@ -73,7 +73,7 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
         _ = scan(root, isLeaf: rootIsLeaf, from: position, deletedBy, visit)
     }
 
-    /// So many versions ahead a scan asks for their memory: with 2 and with 8 it is no quicker.
+    /// The prefetch distance of a scan, in versions. Distances of 2 and 8 are no faster.
     private static var versionsAhead: Int { 4 }
 
     private func scan(
@@ -88,7 +88,8 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
                 if index + Self.versionsAhead < leaf.count {
                     leaf.slots[index + Self.versionsAhead].prefetch()
                 }
-                // As in `search`; `visit` can't change a tree that a view is read from.
+                // The leaf retains the version, and `visit` cannot mutate a tree that is being
+                // read.
                 if !leaf.slots[index]._withUnsafeGuaranteedRef(visit) { return false }
                 index += 1
             }
@@ -106,7 +107,8 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
         return true
     }
 
-    /// Visits the entries with these bytes' range in order until `visit` returns false.
+    /// Visits the entries with this lead and a key in `range`, in order, until `visit` returns
+    /// false.
     func scan(
         lead: Int64 = 0, _ range: KeyRange, deletedBy: Int64 = .min,
         visit: (VersionStorage) -> Bool

@@ -7,7 +7,7 @@ enum ComputedResponse: Sendable {
     /// Computed in one step.
     case whole(@Sendable () throws(EtcdError) -> [UInt8])
 
-    /// Examines about so many keys, and returns the message once it is complete.
+    /// Examines about `visits` keys, and returns the message once it is complete.
     mutating func step(visits: Int) throws(EtcdError) -> [UInt8]? {
         switch self {
         case .whole(let compute): return try compute()
@@ -36,7 +36,7 @@ extension HashKVResult {
 }
 
 extension Store {
-    /// The `HashKVResponse`.
+    /// Prepares the `HashKVResponse` for a revision.
     public mutating func hashResponse(
         revision requested: Int64, header: ResponseHeader, within bounds: RangeBounds
     ) throws(EtcdError) -> PreparedResponse {
@@ -47,9 +47,10 @@ extension Store {
         return .large(LargeResponse(.hash(scan, takeView(), header)))
     }
 
-    /// The `LeaseLeasesResponse`. As in etcd, the caller must be allowed to read the keys of all leases.
+    /// Prepares the `LeaseLeasesResponse`. As in etcd, the user must be allowed to read the keys of
+    /// all leases.
     ///
-    /// - Parameter expiry: when a lease expires, for the order of the list.
+    /// - Parameter expiry: Returns a lease's expiry time, by which the list is sorted.
     public mutating func leasesResponse(
         header: ResponseHeader, by principal: Principal?, within bounds: RangeBounds,
         expiry: @escaping @Sendable (LeaseInfo) -> UInt64

@@ -1,17 +1,16 @@
 import EtcdWire
 
-/// A range too large to be answered at once: measured and then encoded step by step.
+/// A range that is too large to serve at once, and is measured and then encoded in steps.
 ///
-/// What the map was at a revision is the same in every later view, until a compaction passes that
-/// revision. So each step may read from another view, and nothing need be held while a client takes
-/// its time. The response's length must be known before its first byte can be sent, hence the two
-/// passes over the range.
+/// Every later view has the same data at the range's revision, until a compaction passes it. Each
+/// step may therefore read from a different view, and no view is held while a client is slow. The
+/// range is scanned twice, because the response's length must precede its first byte.
 public struct LargeRange: Sendable {
-    /// What one step led to.
+    /// The result of one step.
     public enum Step: Sendable {
-        /// The end of the range isn't reached yet.
+        /// The first pass has not reached the end of the range.
         case measuring
-        /// The `RangeResponse` has so many bytes; they come with the next steps.
+        /// The size of the `RangeResponse`. The following steps return its bytes.
         case measured(byteCount: Int)
         /// The next bytes of the response.
         case bytes([UInt8], isLast: Bool)
@@ -27,7 +26,7 @@ public struct LargeRange: Sendable {
 
     /// The revision the range is read at.
     public let revision: Int64
-    /// Inside a transaction: how many changes of the next revision it sees as well.
+    /// Inside a transaction, the number of changes of the next revision that the range also sees.
     private let includedChanges: UInt32
     /// Whether the key-values are the `prev_kvs` of a `DeleteRangeResponse`.
     private(set) var isDeletion = false
@@ -39,17 +38,18 @@ public struct LargeRange: Sendable {
     private let filter: StagedValueFilter?
 
     private var phase = Phase.measuring
-    /// What is still to be visited in this pass.
+    /// The part of the range that this pass has yet to visit.
     private var rest: KeyRange
-    /// Keys in the range.
+    /// The number of keys in the range.
     private var count: Int64 = 0
-    /// Key-values in the response.
+    /// The number of key-values in the response.
     private var selected = 0
     private var more = false
     private var byteCount = 0
-    /// Key-values encoded.
+    /// The number of key-values encoded so far.
     private var given = 0
-    /// In an order other than the tree's: the key-values found, and the response's after sorting.
+    /// For an order other than key order: the key-values collected so far, and after sorting those
+    /// of the response.
     private var sorted: [KeyVersion] = []
 
     init(
@@ -67,7 +67,8 @@ public struct LargeRange: Sendable {
         rest = whole
     }
 
-    /// The response of a deletion with `prev_kv`: its range as it was just before.
+    /// Creates the response of a deletion with `prev_kv`, which reads its range as of just before
+    /// the deletion.
     init(_ deletion: DeleteRangeRequest, revision: Int64, includedChanges: UInt32) {
         var request = RangeRequest()
         (request.key, request.rangeEnd) = (deletion.key, deletion.rangeEnd)
@@ -77,40 +78,40 @@ public struct LargeRange: Sendable {
         isDeletion = true
     }
 
-    /// Whether the response isn't in the order of the keys. Such a range refers to each of its
-    /// key-values until it is encoded.
+    /// Whether the response is not in key order. Such a range retains its key-values until it is
+    /// encoded.
     public var isSorted: Bool { !options.isStreamable }
 
-    /// Key-values it refers to.
+    /// The number of key-values that the range retains.
     var heldKeys: Int { sorted.count }
 
-    /// Whether the next step reads from a view; a range that is sorted already doesn't.
+    /// Whether the next step needs a view. A range that has already been sorted does not.
     var needsView: Bool { phase == .measuring || (options.isStreamable && phase != .finished) }
 
-    /// Goes on by about so many keys and so many bytes, at least one of each. Not to be called
-    /// behind the last bytes. The view is as old as the request or newer.
+    /// Advances by about `visits` keys and `bytes` bytes, and by at least one key. It must not be
+    /// called after the last bytes. The view must be at least as new as the request.
     mutating func step(on view: StoreView?, visits: Int, bytes: Int) throws(EtcdError) -> Step {
         if let view {
-            precondition(view.revision >= revision, "a view older than what is read from it")
+            precondition(view.revision >= revision, "the view is older than the range's revision")
             guard revision >= view.compactedRevision else { throw .compacted }
         }
-        // Without this the lifetime may end at its last use, which is before the reads.
+        // Keep the view alive until the reads finish; it could otherwise be released before them.
         defer { withExtendedLifetime(view?.lifetime) {} }
         switch phase {
         case .measuring: return measure(on: view, visits: visits)
         case .measured, .encoding:
             if options.isStreamable { return encode(on: view, visits: visits, bytes: bytes) }
             return encodeSorted(bytes: bytes)
-        case .finished: preconditionFailure("a range read beyond its end")
+        case .finished: preconditionFailure("a range was advanced after its last bytes")
         }
     }
 
-    /// Visits what was stored under the keys not visited yet, until `isEnough`. Returns the key to
-    /// go on from, nil at the end.
+    /// Visits the live versions of the remaining keys until `isEnough`. Returns the key to resume
+    /// from, or nil at the end.
     private func visit(
         on view: StoreView?, visits: Int, isEnough: () -> Bool, _ body: (VersionStorage) -> Void
     ) -> [UInt8]? {
-        guard let view else { preconditionFailure("a step without a view") }
+        guard let view else { preconditionFailure("this range step needs a view") }
         var visited = 0
         var next: [UInt8]?
         view.tree.scan(rest, deletedBy: revision) { head in
@@ -128,7 +129,7 @@ public struct LargeRange: Sendable {
     @inline(__always)
     private func visibleVersion(of head: VersionStorage) -> VersionStorage? {
         if let filter, filter.hides(head) { return nil }
-        // A key changes once in a revision at most.
+        // A key changes at most once per revision.
         if includedChanges > 0, let version = head.version(at: revision + 1),
             version.subRevision < includedChanges
         {
@@ -162,9 +163,9 @@ public struct LargeRange: Sendable {
         filter == nil && (options.isStreamable ? more || limit == 0 : found == options.fetchLimit)
     }
 
-    /// Counts the remaining keys. Returns the key to go on from, nil at the end.
+    /// Counts the remaining keys. Returns the key to resume from, or nil at the end.
     private mutating func countRest(on view: StoreView?, visits: Int) -> [UInt8]? {
-        guard let view else { preconditionFailure("a step without a view") }
+        guard let view else { preconditionFailure("this range step needs a view") }
         var counter = KeyCounter(revision: revision, budget: max(visits, 1))
         rest.withPositions { span in
             view.tree.count(span, &counter) { head, _ in
@@ -175,7 +176,7 @@ public struct LargeRange: Sendable {
         return counter.next?.withKey { [UInt8]($0) }
     }
 
-    /// Finds the response's key-values. Returns the key to go on from, nil at the end.
+    /// Selects the response's key-values. Returns the key to resume from, or nil at the end.
     private mutating func select(on view: StoreView?, visits: Int) -> [UInt8]? {
         var (count, selected, more, size) = (count, selected, more, byteCount)
         var found = sorted
@@ -244,7 +245,8 @@ public struct LargeRange: Sendable {
 
     private mutating func beginBytes(_ bytes: Int) -> [UInt8] {
         var out: [UInt8] = []
-        // The last key-value may reach beyond; a large one pays for itself.
+        // The last key-value may exceed the limit. If it is large, the reallocation is cheap by
+        // comparison.
         out.reserveCapacity(min(bytes + bytes / 8, byteCount))
         if phase == .measured {
             if isDeletion {

@@ -5,7 +5,7 @@ import EtcdWire
 ///
 /// Nested messages begin with their lengths, so the first pass turns each `begin` into bytes.
 public struct LargeResponse: Sendable {
-    /// What one step led to.
+    /// The result of one step.
     public typealias Step = LargeRange.Step
 
     private enum Part: Sendable {
@@ -19,7 +19,7 @@ public struct LargeResponse: Sendable {
         case end
     }
 
-    /// The two responses of a transaction whose comparisons are still to be evaluated.
+    /// The two responses of a transaction whose comparisons have yet to be evaluated.
     private struct Branches: Sendable {
         let success: Result<LargeResponse, EtcdError>
         let failure: Result<LargeResponse, EtcdError>
@@ -28,11 +28,12 @@ public struct LargeResponse: Sendable {
 
     /// The store's revision after the entry that this responds to; nil for a read.
     public private(set) var committedRevision: Int64?
-    /// Whether a range in it is not in key order, and refers to its key-values until it is encoded.
+    /// Whether any of its ranges is not in key order, and so retains its key-values until it is
+    /// encoded.
     public private(set) var isSorted = false
     /// The oldest revision that it reads.
     public private(set) var revision = Int64.max
-    /// Key-values that its sorted ranges refer to.
+    /// The number of key-values that its sorted ranges retain.
     private(set) var heldKeys = 0
 
     private var branches: Boxed<Branches>?
@@ -40,7 +41,7 @@ public struct LargeResponse: Sendable {
     private var ranges: [LargeRange] = []
     private var rangesNeedingView = 0
     private var (nextPart, nextRange) = (0, 0)
-    /// How much of the next part is encoded, if that is `bytes`.
+    /// The number of bytes of the next part already encoded, if that part is `bytes`.
     private var encodedCount: Int = 0
     private var isMeasured = false
     private var byteCount = 0
@@ -110,7 +111,8 @@ public struct LargeResponse: Sendable {
     /// Whether a later step reads from a view.
     var needsView: Bool { rangesNeedingView > 0 }
 
-    /// Advances by about so many keys and bytes. Not to be called after the last bytes.
+    /// Advances by about `visits` keys and `bytes` bytes. It must not be called after the last
+    /// bytes.
     mutating func step(on view: StoreView?, visits: Int, bytes: Int) throws(EtcdError) -> Step {
         if let branches = branches?.value {
             self = try (branches.succeeds() ? branches.success : branches.failure).get()
@@ -198,7 +200,7 @@ public struct LargeResponse: Sendable {
                 if out.isEmpty { out = bytes } else { out += bytes }
                 guard isLast else { return .bytes(out, isLast: false) }
                 nextRange += 1
-            case .begin, .computed: preconditionFailure("measuring has replaced it")
+            case .begin, .computed: preconditionFailure("the measuring pass left a part unresolved")
             case .end: break
             }
             nextPart += 1
@@ -220,8 +222,8 @@ extension EtcdError {
         EtcdError(
             code: .dataLoss,
             message: """
-                martlet: the request was committed at revision \(revision), but its response cannot \
-                be delivered (\(cause.message)); do not repeat it
+                martlet: the request was committed at revision \(revision), but its response \
+                cannot be delivered (\(cause.message)); do not repeat it
                 """)
     }
 }

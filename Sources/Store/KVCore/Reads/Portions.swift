@@ -1,53 +1,58 @@
-/// How much of the map is taken on at once. No answer depends on it, so members may differ.
+/// Limits on the work that the store does in one step. No response depends on them, so members may
+/// use different values.
 public struct Portions: Equatable, Sendable {
-    /// Leases that end in one entry.
+    /// The maximum number of leases in one expiry entry.
     public var endedLeases = LeaseExpiry.leaseLimit
-    /// Keys that go with them, unless a single lease has more.
+    /// The maximum number of keys that one expiry entry deletes, unless a single lease has more.
     public var endedKeys = 2_000
-    /// Leases whose remaining time one entry records.
+    /// The maximum number of leases in one checkpoint entry.
     public var recordedLeases = LeaseCheckpoint.leaseLimit
-    /// Keys in the ranges and leases of an entry that is applied on the event loop.
+    /// The maximum number of keys in the ranges and leases of an entry that is applied on the event
+    /// loop.
     public var inlineKeys = 4_096
-    /// Versions that are let go of at once after a compaction.
+    /// The number of versions trimmed in one step after a compaction.
     public var trimmedVersions = 2_000
-    /// Payload from which on a block of a snapshot is closed.
+    /// The payload size at which a snapshot block is closed.
     public var snapshotBlockBytes = 64 << 10
-    /// What watches are given.
+    /// The limits for watches.
     public var watches = WatchPortions()
 
-    /// The defaults.
+    /// Creates the default limits.
     public init() {}
 }
 
-/// How much watches are given at once.
+/// Limits on the work that watches do in one step.
 public struct WatchPortions: Equatable, Sendable {
-    /// Changes of the history that one `catchUp` looks at, at most.
+    /// The maximum number of past changes that one `catchUp` examines.
     public var changes = 16_384
     /// Changes and watchers that one step of a publication, a review or a progress round visits.
     public var visits: Int = 16_384
     /// Watchers of closed streams that one `sweep` frees, at most.
     public var sweptWatchers: Int = 2_048
-    /// Bytes of events one watcher gets in a row while it catches up, unless one revision has more.
+    /// The maximum bytes of events that one watcher receives in a row while it catches up, unless
+    /// one revision has more.
     public var rowBytes = 128 << 10
-    /// Bytes of published events that one stream gets between two calls of `deliveriesTaken`, over
-    /// all its watches: a stream whose client doesn't read can't be paused before it has them.
+    /// The maximum bytes of published events for one stream, across its watches, between two calls
+    /// of `deliveriesTaken`. A stream whose client does not read can be paused only after it has
+    /// received them.
     public var streamBytes = 1 << 20
-    /// The same for all streams together. What is beyond it catches up, a little at a time.
+    /// The maximum bytes of published events for all streams together. Watchers beyond it fall
+    /// behind and catch up in steps.
     public var fanOutBytes = 64 << 20
-    /// The same as a number of events. It is checked between revisions.
+    /// The maximum number of published events for all streams together, checked between revisions.
     public var fanOutEvents: Int = 1 << 18
     /// Messages that are encoded and sent in one step, and watchers that catch up in one.
     public var sentMessages: Int = 4_096
     /// Bytes of messages that are encoded and sent in one step.
     public var sentBytes: Int = 4 << 20
-    /// Bytes of events above which a watch that allows it gets a revision in fragments.
+    /// The size of a revision's events above which they are fragmented, if the watch allows it.
     public var fragmentBytes = 2 << 20
-    /// Missed changes from which on those that match are looked for by their keys: below, a look at
-    /// each is cheaper.
+    /// The number of missed changes from which catch-up looks up the watched keys. For fewer,
+    /// scanning the changes is cheaper.
     public var changesForKeys = 1_024
-    /// Keys and versions looked at to find what matches a narrow range.
+    /// The maximum number of keys and versions examined to find the changes of a narrow range.
     public var keys = 4_096
 
-    /// The defaults.
+    /// Creates the default limits.
     public init() {}
 }

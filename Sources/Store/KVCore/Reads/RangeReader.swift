@@ -1,7 +1,7 @@
 import Bounds
 import EtcdWire
 
-/// Reads of the map at one state: the store's own, or a view's.
+/// Reads ranges from one state of the map: the store's current state, or a view.
 struct RangeReader {
     let tree: TreeView<KeyOrder>
     /// The newest revision whose changes the tree holds.
@@ -16,7 +16,7 @@ struct RangeReader {
         return target
     }
 
-    /// Visits what was stored under the keys of a range at a revision, in key order.
+    /// Visits the live versions of a range at a revision, in key order.
     func visit(_ range: KeyRange, at target: Int64, _ body: (VersionStorage) -> Bool) {
         tree.scan(range, deletedBy: target) { head in
             if head.modRevision <= target { return head.isTombstone || body(head) }
@@ -25,15 +25,16 @@ struct RangeReader {
         }
     }
 
-    /// Answers a request that `Validation.check` has passed.
+    /// Executes a request that has passed `Validation.check`.
     func range(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
         guard let outcome = try range(request, within: .unbounded) else {
-            preconditionFailure("a range was too large without a bound")
+            preconditionFailure("a range exceeded its bounds although none were set")
         }
         return outcome
     }
 
-    /// Answers a request that `Validation.check` has passed, nil if that would go beyond `bounds`.
+    /// Executes a request that has passed `Validation.check`, or returns nil if that would exceed
+    /// `bounds`.
     func range(
         _ request: RangeRequest, within bounds: RangeBounds, _ filter: StagedValueFilter? = nil
     ) throws(EtcdError) -> RangeOutcome? {
@@ -45,7 +46,7 @@ struct RangeReader {
         var count: Int64 = 0
         var visits = 0
         var bytes = 0
-        /// Where counting goes on once the response has its key-values.
+        /// The keys that remain to be counted once the response has all its key-values.
         var uncounted: KeyRange?
         tree.scan(range, deletedBy: target) { head in
             if versions.count == options.fetchLimit, filter == nil {
@@ -114,41 +115,42 @@ struct RangeReader {
     }
 }
 
-/// What may be done for a range at once.
+/// Limits on the work for a range that is served immediately.
 public struct RangeBounds: Sendable {
-    /// Keys visited, and steps down their histories, at most.
+    /// The maximum number of keys and older versions to visit.
     public var visits: Int
-    /// Bytes of keys and values after which nothing more is collected.
+    /// The size of keys and values at which collection stops.
     public var bytes: Int
 
-    /// Bounds from their parts.
+    /// Creates bounds with these limits.
     public init(visits: Int, bytes: Int) {
         self.visits = visits
         self.bytes = bytes
     }
 
-    /// Everything is read at once.
+    /// Bounds under which every range is read immediately.
     public static let unbounded = RangeBounds(visits: .max - 1, bytes: .max)
-    /// Nothing is read at once.
+    /// Bounds under which every range is deferred.
     public static let nothing = RangeBounds(visits: 0, bytes: 0)
 }
 
-/// What a range request wants beyond its keys.
+/// The limit, sort order and filters of a range request.
 struct RangeOptions {
-    /// Key-values collected before sorting; all, unless the order is the tree's own.
+    /// The number of key-values to collect before sorting; unlimited unless the response is in key
+    /// order.
     let fetchLimit: Int
     private let target: SortTarget
     private let order: SortOrder
     private let modRevisions: ClosedRange<Int64>
     private let createRevisions: ClosedRange<Int64>
-    /// Whether the response has the tree's order, or no key-values at all.
+    /// Whether the response is in key order, or has no key-values.
     let isStreamable: Bool
 
     init(_ request: borrowing RangeRequest) {
         func bounds(_ low: Int64, _ high: Int64) -> ClosedRange<Int64> {
             let lower = low == 0 ? Int64.min : low
             let upper = high == 0 ? Int64.max : high
-            // Bounds that exclude each other: no revision is Int64.min.
+            // Contradictory bounds match nothing, because no revision is Int64.min.
             return lower <= upper ? lower...upper : Int64.min...Int64.min
         }
         modRevisions = bounds(request.minModRevision, request.maxModRevision)
@@ -157,7 +159,8 @@ struct RangeOptions {
             request.minModRevision != 0 || request.maxModRevision != 0
             || request.minCreateRevision != 0 || request.maxCreateRevision != 0
         target = request.sortTarget
-        // A target other than the key means ascending, but only of what the limit let through.
+        // A target other than the key implies ascending order, but without an explicit order the
+        // limit applies before sorting.
         order = request.sortOrder == .none && target != .key ? .ascend : request.sortOrder
         let isOwnOrder =
             request.sortOrder == .none || (target == .key && request.sortOrder == .ascend)
@@ -176,8 +179,9 @@ struct RangeOptions {
             && createRevisions.contains(version.createRevision)
     }
 
-    /// Drops key-values that can't be among the first `limit`, once there are `slack` more than twice
-    /// as many; true if it dropped any. What stays can be added to, and sorted at the end.
+    /// Drops the key-values that cannot be among the first `limit`, once there are more than `2 *
+    /// limit + slack`. Returns whether it dropped any. The caller can keep appending, and sort at
+    /// the end.
     func prune(_ versions: inout [KeyVersion], limit: Int, slack: Int) -> Bool {
         guard fetchLimit == .max, versions.count - slack > limit,
             (versions.count - slack) / 2 > limit
@@ -193,7 +197,7 @@ struct RangeOptions {
         return true
     }
 
-    /// Sorts key-values that stand in key order. Equals stay in key order, also when descending.
+    /// Sorts key-values that are in key order. Ties stay in key order, even when descending.
     func sort(_ versions: inout [KeyVersion]) {
         switch order {
         case .none, .unrecognized: return

@@ -1,16 +1,16 @@
 import Bounds
 import EtcdWire
 
-/// The large ranges that a member is reading, and the views it reads them from.
+/// The large ranges that a member is reading, and the views that it reads them from.
 ///
-/// All read from the newest view there is, so that old states of the map don't pile up behind slow
-/// clients. A range that a compaction overtakes is finished from the last view before it, if that
-/// takes no longer than `heldSweeps`: as in etcd, a compaction doesn't end reads under way. A value,
-/// to be used by one thread; the shell decides which, and that thread also lets go of the views.
+/// All ranges read from the newest view, so that slow clients do not retain old states of the map.
+/// A range that a compaction overtakes is finished from the last view before it, if that takes at
+/// most `heldSweeps`: as in etcd, a compaction does not fail reads in progress. Only one thread may
+/// use this value, and that thread also releases the views.
 public struct RangeReaders: Sendable {
-    /// Key-values that ranges in an order of their own may refer to, all ranges together.
+    /// The maximum number of key-values that all sorted ranges together may retain.
     public static let maxSortedKeys = 4 << 20
-    /// Sweeps that a view from before a compaction survives.
+    /// The number of sweeps that a view from before a compaction survives.
     public static let heldSweeps = 10
 
     private struct Reader {
@@ -21,29 +21,30 @@ public struct RangeReaders: Sendable {
         var sweepsHeld = 0
     }
 
-    // In the order of their beginning. There are few, and a step costs far more than finding one.
+    // In start order. There are few, and a step costs far more than a linear search.
     private var readers: [Reader] = []
     private var newest: StoreView?
     private let maxSortedKeys: Int
 
-    /// None yet.
+    /// Creates an empty set of readers.
     public init(maxSortedKeys: Int = RangeReaders.maxSortedKeys) {
         self.maxSortedKeys = maxSortedKeys
     }
 
-    /// Ranges being read.
+    /// The number of ranges being read.
     public var count: Int { readers.count }
 
-    /// Views that are kept.
+    /// The number of retained views.
     package var viewCount: Int { (newest == nil ? 0 : 1) + readers.count { $0.held != nil } }
 
-    /// Takes a range up. The view is at least as new as the range and as every view before.
+    /// Starts reading a range. The view must be at least as new as the range and every earlier
+    /// view.
     public mutating func start(_ id: UInt64, _ range: LargeResponse, on view: StoreView) {
         use(view)
         readers.append(Reader(id: id, range: range))
     }
 
-    /// From now on everything is read from this view.
+    /// Switches to a newer view. Ranges that its compaction has overtaken keep the previous one.
     public mutating func use(_ view: StoreView) {
         for index in readers.indices
         where readers[index].held == nil && readers[index].range.needsView
@@ -54,16 +55,15 @@ public struct RangeReaders: Sendable {
         newest = view
     }
 
-    /// Goes on with a range by about so many keys and bytes. Nil when it isn't being read any more;
-    /// a failed range isn't, nor is one behind its last bytes.
+    /// Advances a range by about `visits` keys and `bytes` bytes. Returns nil if the range has
+    /// already finished, failed or been cancelled.
     public mutating func step(
         _ id: UInt64, visits: Int, bytes: Int
     ) throws(EtcdError) -> LargeResponse.Step? {
         guard let index = readers.firstIndex(where: { $0.id == id }) else { return nil }
         do throws(EtcdError) {
             let view = readers[index].held ?? newest
-            // Without one the map was let go of while the client was slow, and nobody brought a
-            // newer one.
+            // The view was released while the client was slow, and no newer one has been supplied.
             if view == nil, readers[index].range.needsView { throw .compacted }
             let step = try readers[index].range.step(on: view, visits: visits, bytes: bytes)
             if !readers[index].range.needsView { readers[index].held = nil }
@@ -79,14 +79,16 @@ public struct RangeReaders: Sendable {
         }
     }
 
-    /// The range is given up.
+    /// Stops reading a range.
     public mutating func end(_ id: UInt64) {
         readers.removeAll { $0.id == id }
         if readers.isEmpty { newest = nil }
     }
 
-    /// To be called about once a second. `isIdle` when nothing was read since the last time, but for
-    /// slow clients: then the newest view goes too, and the next step needs `use` before it.
+    /// Releases old views. Call this about once per second.
+    ///
+    /// Pass `isIdle` if no step has run since the last sweep because all clients are slow. The
+    /// newest view is then released too, and the next step needs a call of `use` first.
     public mutating func sweep(isIdle: Bool) {
         if isIdle { newest = nil }
         for index in readers.indices where readers[index].held != nil {

@@ -1,13 +1,13 @@
-/// The union of key ranges, asked in logarithmic time whether it holds a key.
+/// A union of key ranges, with membership tests in logarithmic time.
 struct RangeUnion: Sendable {
-    /// Where a piece ends.
+    /// The upper bound of a piece.
     enum End: Sendable {
-        /// Below this key.
+        /// The piece ends before this key.
         case before(ArraySlice<UInt8>)
-        /// Nowhere.
+        /// The piece is unbounded.
         case never
 
-        /// Whether a piece that ends here holds a key that isn't below its start.
+        /// Returns whether this end is after the key.
         func isBehind(_ key: ArraySlice<UInt8>) -> Bool { key.withUnsafeBytes { isBehind($0) } }
 
         func isBehind(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -17,7 +17,7 @@ struct RangeUnion: Sendable {
             }
         }
 
-        /// Whether a piece that ends here holds all that one with another end does.
+        /// Returns whether this end is at or after another end.
         func reaches(_ other: End) -> Bool {
             switch (self, other) {
             case (.never, _): true
@@ -32,7 +32,7 @@ struct RangeUnion: Sendable {
         var end: End
     }
 
-    /// Ascending, and none touches the next.
+    /// The pieces in ascending order; no two overlap or touch.
     private var pieces: [Piece] = []
 
     init(_ ranges: [KeyRange]) {
@@ -63,7 +63,7 @@ struct RangeUnion: Sendable {
         pieces.replaceSubrange(first..<last, with: CollectionOfOne(merged))
     }
 
-    /// Where the piece with this key ends; nil if the union doesn't hold it.
+    /// Returns the end of the piece that contains this key, or nil if none does.
     func end(from key: ArraySlice<UInt8>) -> End? {
         let low = key.withUnsafeBytes(countOfPieces)
         guard low > 0, pieces[low - 1].end.isBehind(key) else { return nil }
@@ -121,8 +121,8 @@ struct RangeUnion: Sendable {
 }
 
 extension KeyRange {
-    /// Where the range ends, also if it holds one key only: no key lies between that and itself with a
-    /// zero behind it.
+    /// The range's exclusive end. A single key ends at its successor, the key with a zero byte
+    /// appended.
     var end: RangeUnion.End {
         switch bound {
         case .single: .before(start + [0])

@@ -1,5 +1,5 @@
-/// How much of one response may still be built on the event loop. What exceeds it is deferred to a
-/// `LargeResponse`. It never influences what an entry changes.
+/// The part of one response that may still be built on the event loop. The rest is deferred to a
+/// `LargeResponse`. The budget never affects the changes that an entry makes.
 struct ResponseBudget {
     private(set) var remaining: RangeBounds
     /// Whether a part of the response did not fit.
@@ -20,6 +20,6 @@ struct ResponseBudget {
         for version in range.versions { take(version.storage, keysOnly: range.keysOnly) }
     }
 
-    /// A range did not fit; later ones are deferred without a try.
+    /// Records that a range did not fit, so that later ones are deferred without an attempt.
     mutating func exhaust() { (remaining, isExceeded) = (.nothing, true) }
 }

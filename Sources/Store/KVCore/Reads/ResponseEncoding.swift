@@ -7,13 +7,13 @@ extension VersionStorage {
             lease: lease)
     }
 
-    /// Bytes that `appendKeyValue` appends.
+    /// Returns the number of bytes that `appendKeyValue` appends.
     func fieldSize(keysOnly: Bool = false) -> Int {
         RangeResponse.keyValueFieldSize(
             keyCount: keyLength, valueCount: keysOnly ? 0 : valueLength, numbers)
     }
 
-    /// Appends the version as a field of type `mvccpb.KeyValue`, straight from where it is kept.
+    /// Appends the version as a field of type `mvccpb.KeyValue`, directly from its storage.
     func appendKeyValue(_ field: UInt8, keysOnly: Bool = false, to out: inout [UInt8]) {
         withKey { key in
             withValue { value in
@@ -25,13 +25,13 @@ extension VersionStorage {
 }
 
 extension RangeOutcome {
-    /// Bytes that `encodeResponse` appends at most, to reserve room before it.
+    /// An upper bound on the bytes that `encodeResponse` appends, for reserving capacity.
     public var encodedSizeBound: Int {
         versions.reduce(96) { $0 + $1.storage.fieldSize(keysOnly: keysOnly) }
     }
 
-    /// Appends the `RangeResponse`. The header's revision is the store's when the range ran,
-    /// whatever the one given.
+    /// Appends the `RangeResponse`. The header's revision is replaced by the store's revision at
+    /// the time of the read.
     public func encodeResponse(_ header: ResponseHeader, into out: inout [UInt8]) {
         var header = header
         header.revision = revision
@@ -44,10 +44,9 @@ extension RangeOutcome {
 }
 
 extension Store {
-    /// The whole answer to a request for one key as it is now; nil for any other request. Most
-    /// requests are of this kind, and what ranges need besides, a list of versions and their order,
-    /// took half of what it costs to serve one. The header's revision is this state's, whatever the
-    /// one given.
+    /// Encodes the response for a read of one key at the current revision, or returns nil for any
+    /// other request. Most requests are of this kind, and the general path's version list and
+    /// sorting took half of their cost. The header's revision is replaced by the store's.
     public func encodePoint(
         _ request: RangeRequest, header: ResponseHeader
     ) throws(EtcdError) -> [UInt8]? {
@@ -71,7 +70,7 @@ extension Store {
 }
 
 extension RangeRequest {
-    /// Whether nothing but the key, and whether its value is wanted, has a say in the answer.
+    /// Whether this reads one key at the current revision, with no relevant option but `keysOnly`.
     fileprivate var asksForOneKeyNow: Bool {
         rangeEnd.isEmpty && revision <= 0 && !countOnly && minModRevision == 0
             && maxModRevision == 0 && minCreateRevision == 0 && maxCreateRevision == 0
@@ -96,8 +95,8 @@ extension TxnOutcome {
     /// Appends the `TxnResponse`.
     public func encodeResponse(_ header: ResponseHeader, into out: inout [UInt8]) {
         TxnResponse.append(header, succeeded: succeeded, to: &out)
-        // Puts that don't say what was there before are answered alike. Encoded once, they spare a
-        // transaction of four puts 1,100 instructions.
+        // Puts without a previous key-value have identical responses. Encoding one and copying it
+        // saves 1,100 instructions in a transaction of four puts.
         var plainPut: (revision: Int64, bytes: [UInt8])?
         for response in responses {
             guard case .put(let put) = response, put.previous == nil else {
@@ -116,11 +115,11 @@ extension TxnOutcome {
 }
 
 extension OperationOutcome {
-    /// Appends one element of `responses`. The headers inside a transaction carry the revision
-    /// alone, that of a nested transaction nothing at all, as etcd sends them.
+    /// Appends one element of `responses`. As in etcd, an operation's header has only the revision,
+    /// and a nested transaction's header is empty.
     func append(to out: inout [UInt8]) {
         switch self {
-        case .deferred: preconditionFailure("a large response is encoded in steps")
+        case .deferred: preconditionFailure("a deferred range must be encoded by a LargeResponse")
         case .range(let range):
             let operation = TxnResponse.beginOperation(.range, to: &out)
             range.encodeResponse(ResponseHeader(), into: &out)
@@ -142,20 +141,20 @@ extension OperationOutcome {
 }
 
 extension ApplyResult {
-    /// What `encodeResponse` has to offer.
+    /// The result of `encodeResponse`.
     public enum EncodeResponseResult: Equatable, Sendable {
         /// The response was appended.
         case encoded
-        /// Nothing was appended: the call fails with this error.
+        /// Nothing was appended: the request failed with this error.
         case failed(EtcdError)
-        /// Nothing was appended: entries of this kind answer no call by themselves.
+        /// Nothing was appended: entries of this kind have no response of their own.
         case noResponse
         /// Nothing was appended: `largeResponse` produces it in steps.
         case large
     }
 
-    /// Appends the response message of the call that proposed this entry. The header's revision is
-    /// the one after the entry, whatever the one given.
+    /// Appends the response to the request that proposed this entry. The header's revision is
+    /// replaced by the revision after the entry.
     public func encodeResponse(
         _ header: ResponseHeader, into out: inout [UInt8]
     ) -> EncodeResponseResult {
@@ -171,7 +170,7 @@ extension ApplyResult {
         case .largeDeletion: return .large
         case .txn(let txn):
             guard !txn.isLarge else { return .large }
-            // A put's part takes less, unless it says what was there before.
+            // A put's response takes fewer than 24 bytes, unless it has the previous key-value.
             out.reserveCapacity(header.fieldSize + 2 + 24 * txn.responses.count)
             txn.encodeResponse(header, into: &out)
         case .compact: CompactionResponse.append(header, to: &out)
@@ -199,15 +198,17 @@ extension ApplyResult {
             return LargeResponse(range, committedRevision: revision)
         }
         guard case .txn(let txn) = outcome else {
-            preconditionFailure("no other response is large")
+            preconditionFailure("the outcome has no large response")
         }
         return LargeResponse(txn, header: header, committedRevision: revision)
     }
 }
 
 extension EtcdError {
-    /// A committed entry whose request can't be read: refused when proposed, and if one gets into
-    /// the log nevertheless it fails alike on every member.
+    /// A committed entry has a request that cannot be decoded. Such requests are rejected before
+    /// they are proposed; if one reaches the log anyway, it fails identically on every member.
+    ///
+    /// The message must not change, because a failed last will stores it in the replicated state.
     static let malformedEntry = EtcdError(
         code: .internal, message: "martlet: the log entry's request can't be read")
 }

@@ -1,23 +1,23 @@
 import ByteCoding
 
-/// Why bytes are not a snapshot body.
+/// An error in decoding a snapshot's content.
 public enum SnapshotError: Error, Equatable, Sendable {
-    /// A format version this program doesn't know.
+    /// The content's format version is unknown to this release.
     case unknownFormatVersion(UInt32)
-    /// Rules of the cluster that this program doesn't know.
+    /// The snapshot has a cluster version that this release does not support.
     case unknownRules(UInt32)
-    /// A block's hash doesn't fit: the bytes were damaged or are not a snapshot.
+    /// A block's hash does not match: the bytes are damaged or are not a snapshot.
     case damaged
-    /// The blocks are intact and contradict each other or the format.
+    /// The blocks are intact, but contradict each other or the format.
     case invalid(String)
-    /// The bytes end before the last block, or go on behind it.
+    /// The content ends before the last block, or continues after it.
     case incomplete
 }
 
 /// Builds a store from the bytes of a ``SnapshotEncoder``, fed in pieces of any size.
 ///
-/// It believes nothing: whatever the bytes are, the result is an error or a store equal to the
-/// encoded one.
+/// The input is untrusted: for any bytes, the result is an error or a store equal to the encoded
+/// one.
 public struct SnapshotDecoder: ~Copyable {
     private enum Stage: UInt8 {
         case header
@@ -62,12 +62,12 @@ public struct SnapshotDecoder: ~Copyable {
         var reports: MemberReports
     }
 
-    /// A decoder for a store with these limits.
+    /// Creates a decoder for a store with these limits.
     public init(limits: StoreLimits = StoreLimits()) {
         self.limits = limits
     }
 
-    /// Takes the next bytes. After an error the decoder is of no more use.
+    /// Consumes the next bytes. The decoder must not be used after an error.
     public mutating func feed(_ bytes: some Collection<UInt8>) throws(SnapshotError) {
         buffer.append(contentsOf: bytes)
         let input = buffer
@@ -80,7 +80,8 @@ public struct SnapshotDecoder: ~Copyable {
         buffer = offset == 0 ? input : [UInt8](input[offset...])
     }
 
-    /// The length of kind and payload of the block at `offset`, nil while the block isn't complete.
+    /// Returns the length of the kind and payload of the block at `offset`, or nil if the block is
+    /// incomplete.
     private func blockLength(_ input: [UInt8], at offset: Int) throws(SnapshotError) -> Int? {
         guard input.count - offset >= 5 else { return nil }
         var length = 0
@@ -101,7 +102,7 @@ public struct SnapshotDecoder: ~Copyable {
         guard expected == found else { throw .damaged }
         hash = expected
         guard let kind = SnapshotFormat.BlockKind(rawValue: content[content.startIndex]) else {
-            throw .invalid("unknown kind of block")
+            throw .invalid("unknown block kind")
         }
         let payload = content.dropFirst()
         switch (stage, kind) {
@@ -118,7 +119,7 @@ public struct SnapshotDecoder: ~Copyable {
                 throw .unknownRules(rules.common.version)
             }
             guard version == SnapshotFormat.version(under: rules.common) else {
-                throw .invalid("the rules are those of a snapshot of another version")
+                throw .invalid("the cluster version does not match the snapshot's format version")
             }
             self.rules = rules
             stage = version >= SnapshotFormat.versionWithUsers ? .users : .leases
@@ -156,7 +157,7 @@ public struct SnapshotDecoder: ~Copyable {
         }
     }
 
-    /// The store, once the last block was fed.
+    /// Returns the decoded store. Call this after feeding the last block.
     public consuming func finish() throws(SnapshotError) -> Store {
         guard case .finished = stage, buffer.isEmpty else { throw .incomplete }
         let leases = leases
@@ -188,7 +189,7 @@ public struct SnapshotDecoder: ~Copyable {
             throw .invalid(error.reason)
         }
         guard memory.wills.shards.joined().allSatisfy({ leases[$0.key] != nil }) else {
-            throw .invalid("the lease of a last will doesn't exist")
+            throw .invalid("the lease of a last will does not exist")
         }
         memory.give(to: store.memory)
         store.readReservedKeys()
@@ -223,11 +224,11 @@ public struct SnapshotDecoder: ~Copyable {
         }
         guard header.revision >= 1, header.compactedRevision >= -1,
             header.compactedRevision <= header.revision
-        else { throw .invalid("revisions contradict each other") }
-        // Far from where counting on would overflow.
+        else { throw .invalid("the revision or the compacted revision is invalid") }
+        // Stay far below the values at which incrementing would overflow.
         guard header.revision <= SnapshotFormat.maximumNumber,
             max(header.appliedIndex, header.appliedTerm) <= UInt64(SnapshotFormat.maximumNumber)
-        else { throw .invalid("a number is out of bounds") }
+        else { throw .invalid("the revision, index or term is out of bounds") }
         self.header = header
         loader = VersionLoader(
             revision: header.revision, compactedRevision: header.compactedRevision)
@@ -271,7 +272,7 @@ public struct SnapshotDecoder: ~Copyable {
             alarms: try reader.list(elementBytes: 9) { reader throws(MalformedBytes) in
                 let member = try reader.integer(UInt64.self)
                 guard let kind = Alarm.Kind(rawValue: try reader.integer()) else {
-                    throw MalformedBytes("an alarm is unknown")
+                    throw MalformedBytes("an alarm has an unknown type")
                 }
                 return Alarm(member: member, kind: kind)
             },
@@ -301,7 +302,7 @@ public struct SnapshotDecoder: ~Copyable {
             guard item.id != 0, item.grantedSeconds > 0,
                 item.grantedSeconds <= StoreLimits.maximumLeaseSeconds,
                 item.remainingSeconds >= 0, item.remainingSeconds <= item.grantedSeconds
-            else { throw .invalid("a lease is out of bounds") }
+            else { throw .invalid("a lease has an invalid ID or TTL") }
             leases[item.id] = item
             lastLease = item
         }
@@ -315,7 +316,7 @@ public struct SnapshotDecoder: ~Copyable {
             ]
         }
         guard counts == [UInt64(leases.count), loader.keyCount, loader.versionCount] else {
-            throw .invalid("the counts at the end don't fit")
+            throw .invalid("the counts in the end block do not match the content")
         }
     }
 }

@@ -3,8 +3,8 @@ import ByteCoding
 
 /// Encodes a view, piece by piece; the layout is in `SnapshotFormat.swift`.
 ///
-/// The bytes are a function of the entries applied, not of the sizes asked for, nor of what has
-/// been trimmed. May run on any thread.
+/// The bytes depend only on the applied entries, not on the requested piece sizes or the progress
+/// of trimming. It may run on any thread.
 public struct SnapshotEncoder: ~Copyable {
     private enum Stage {
         case header
@@ -28,11 +28,11 @@ public struct SnapshotEncoder: ~Copyable {
     private var hash: UInt64 = 0
     private var keys: UInt64 = 0
     private var versions: UInt64 = 0
-    /// The key whose versions were encoded last, and the next of them if the block was full.
+    /// The last key encoded, and its next version if the block filled up before it.
     private var lastKey: KeyVersion?
     private var pending: KeyVersion?
 
-    /// An encoder of this view, which it keeps until it is done.
+    /// Creates an encoder that retains the view.
     public init(_ view: StoreView, blockBytes: Int = Portions().snapshotBlockBytes) {
         self.blockBytes = blockBytes
         self.view = view
@@ -40,8 +40,8 @@ public struct SnapshotEncoder: ~Copyable {
         leases = view.leases.sorted()
     }
 
-    /// The next whole blocks, as many as fit into about `maxBytes` but at least one; nil after the
-    /// last.
+    /// Returns the next whole blocks: as many as fit into about `maxBytes`, and at least one.
+    /// Returns nil after the last block.
     public mutating func next(maxBytes: Int) -> [UInt8]? {
         var out: [UInt8] = []
         out.reserveCapacity(maxBytes)
@@ -129,8 +129,10 @@ public struct SnapshotEncoder: ~Copyable {
     /// Writes the length of the block that began at `start`, and its hash.
     private mutating func endBlock(from start: Int, _ out: inout [UInt8]) {
         let length = out.count - start - 4
-        precondition(length <= SnapshotFormat.maximumBlockBytes, "requests are far smaller")
-        // The four bytes at `start` were reserved when the block began; the rest is slices in bounds.
+        precondition(
+            length <= SnapshotFormat.maximumBlockBytes, "a snapshot block exceeds the maximum size")
+        // The four bytes at `start` were reserved when the block began, and the slices are in
+        // bounds.
         hash = out.withUnsafeMutableBytes { bytes in
             bytes.store(littleEndian: UInt32(length), at: start)
             return SnapshotFormat.hash(
@@ -141,8 +143,7 @@ public struct SnapshotEncoder: ~Copyable {
 
     // MARK: Versions
 
-    /// Moves on to the next key that has anything to encode, unless there are versions left of the
-    /// last.
+    /// Returns whether versions remain to be encoded, of the last key or of a later one.
     private mutating func hasMoreVersions() -> Bool {
         if pending != nil { return true }
         var found: KeyVersion?
@@ -154,7 +155,7 @@ public struct SnapshotEncoder: ~Copyable {
         return found != nil
     }
 
-    /// Visits the heads of the keys behind the last one.
+    /// Visits the newest version of each key after the last one encoded.
     private func scanOn(_ visit: (VersionStorage) -> Bool) {
         guard let last = lastKey?.storage else {
             view.tree.scan(.everything, visit: visit)
@@ -187,7 +188,7 @@ public struct SnapshotEncoder: ~Copyable {
                     head, isFirst: true, view.compactedRevision, limit: limit, &count, &out)
                 return rest == nil
             }
-            // The view holds it.
+            // The view retains the version.
             if let last { lastKey = KeyVersion(last.takeUnretainedValue()) }
             keys += found
         }
@@ -204,9 +205,9 @@ public struct SnapshotEncoder: ~Copyable {
         var isFirst = isFirst
         var candidate: Unmanaged<VersionStorage>? = .passUnretained(head)
         while let current = candidate {
-            // The view holds all that is visited. To count references would write to each of them.
+            // The view retains every visited version. Retaining them here would write to each one.
             let hasRoom = current._withUnsafeGuaranteedRef { version in
-                // Asked for while this one is written.
+                // Prefetch the older version while this one is written.
                 let older =
                     version.modRevision > compactedRevision ? version.unretainedPrevious : nil
                 older?.prefetch()
@@ -226,7 +227,7 @@ public struct SnapshotEncoder: ~Copyable {
 }
 
 extension [UInt8] {
-    /// Room for a block's length, and its kind.
+    /// Appends a placeholder for a block's length, and its kind.
     fileprivate mutating func appendBlockHead(_ kind: SnapshotFormat.BlockKind) {
         append(littleEndian: UInt32(0))
         append(kind.rawValue)
@@ -273,7 +274,7 @@ extension [UInt8] {
         let isDeletion = version.isTombstone
         let keyBytes = isFirst ? 4 + version.keyLength : 0
         let valueBytes = isDeletion ? 0 : 28 + version.valueLength
-        // In one piece: ten take a sixth longer.
+        // Append once; ten separate appends take a sixth longer.
         ByteRoom.append(byteCount: 1 + keyBytes + 12 + valueBytes, to: &self) { room in
             room.write(
                 (isFirst ? 0 : SnapshotFormat.sameKeyFlag)

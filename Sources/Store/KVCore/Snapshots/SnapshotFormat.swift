@@ -1,72 +1,77 @@
-// The snapshot body: a store as bytes.
+// The snapshot content: the serialized form of a store.
 //
-// The body is a sequence of blocks; all integers are little-endian.
+// The content is a sequence of blocks; all integers are little-endian.
 //
-//     block    = length u32, kind u8, payload (length − 1 bytes), hash u64
+//     block = length u32, kind u8, payload (length − 1 bytes), hash u64
 //
-// `hash` is `RollingHash` over the hash of the block before (0 for the first), then over kind and
-// payload as one byte string: a block that is damaged, missing or moved is found. Blocks come in
-// this order:
+// `hash` is the `RollingHash` of the previous block's hash (0 for the first), followed by kind and
+// payload as one byte string. It detects damaged, missing and reordered blocks. The blocks have
+// these kinds, in this order:
 //
-//     1 header   = format version u32 (2 to 5), revision i64, compacted revision i64, applied index u64,
-//                  applied term u64, state hash u64
-//     2 members  = count u32, count × {id u64, role u8, name text, peer URLs list of text,
-//                  client URLs list of text, directory id length u8 (0 or 16) and bytes},
-//                  removed count u32, removed × id u64; both ascending by id
-//     6 rules    = from version 3 on: time of the last entry u64, version of the rules u32, quota u64,
-//                  bytes refused last u64, alarms list of {member u64, kind u8}, and
-//                  what the members reported (``MemberReports``)
-//     7 users    = from version 4 on: whether they count u8, revision u64, secret for tokens as text,
-//                  users list of {name text, whether there is a password u8, its hash text,
-//                  its revision u64, roles list of text}, roles list of {name text,
-//                  permissions list of {access u8, key text, range end text}}; by ascending name
-//     8 memory   = in version 5 only: beginning of the kept history i64, revision of the last rule that was
-//                  taken away i64, times list of {time u64, revision i64} (``TimeMarks``), ended wills list of
-//                  {lease i64, note, outcome u8, time u64, revision i64, restored keys u32,
-//                  left keys list of text, number of them u32, failure text}
-//    10 wills    = in version 5 only: last wills, ascending by lease, each as {0 u8, lease i64, note,
-//                  whether there is a transaction u8, transaction text}, and its changes as {1 u8, key text,
-//                  revision i64, flags u8 (1: there was a value, 2: the change is a deletion), value text,
-//                  lease i64}; any number of blocks
-//     9 kept     = in version 5 only: kept changes, each as {place text, mod revision i64, create
-//                  revision i64, version i64, lease i64, value text}, by ascending place; any number of
-//                  blocks. See `KeptPlace` and `KeptChange` for place and value
-//     3 leases   = count × {id i64, granted seconds i64, remaining seconds i64}, ascending by id;
-//                  any number of blocks
-//     4 versions = versions, see below; any number of blocks
-//     5 end      = leases u64, keys u64, versions u64
+//     1  header   = format version u32 (2 to 5), revision i64, compacted revision i64,
+//                   applied index u64, applied term u64, state hash u64
+//     2  members  = count u32, count × {id u64, role u8, name text, peer URLs list of text,
+//                   client URLs list of text, directory ID length u8 (0 or 16) and bytes},
+//                   removed count u32, removed × id u64; both ascending by ID
+//     6  cluster  = from version 3: time of the last entry u64, cluster version u32, quota u64,
+//                   size of the last write rejected by the quota u64,
+//                   alarms list of {member u64, kind u8}, member reports (``MemberReports``)
+//     7  users    = from version 4: authentication enabled u8, auth revision u64,
+//                   token secret text, users list of {name text, has password u8,
+//                   password hash text, password revision u64, roles list of text},
+//                   roles list of {name text, permissions list of {access u8, key text,
+//                   range end text}}; both ascending by name
+//     8  metadata = in version 5: first revision of the change history i64, revision of the last
+//                   validation rule deletion i64, time marks list of {time u64, revision i64}
+//                   (``TimeMarks``), ended last wills list of {lease i64, note, outcome u8,
+//                   time u64, revision i64, reverted key count u32, skipped keys list of text,
+//                   skipped key count u32, failure text}, and the last deletion per key prefix
+//                   as start revision i64, list of {bucket u32, revision i64}
+//     10 wills    = in version 5: last wills, ascending by lease, each as {0 u8, lease i64, note,
+//                   has transaction u8, transaction text}, followed by its unconfirmed changes as
+//                   {1 u8, key text, revision i64, has previous value u8, value text, lease i64};
+//                   any number of blocks
+//     9  history  = in version 5: change history records, each as {record key text,
+//                   mod revision i64, create revision i64, version i64, lease i64, value text},
+//                   ascending by record key; any number of blocks. `KeptPlace` and `KeptChange`
+//                   define the key and the value
+//     3  leases   = count × {id i64, granted seconds i64, remaining seconds i64}, ascending by
+//                   ID; any number of blocks
+//     4  versions = versions, see below; any number of blocks
+//     5  end      = lease count u64, key count u64, version count u64
 //
-//     text       = length u32, UTF-8 or, from block 7 on, any bytes
-//     note       = time u64, user, address and reason, each as length u16 and bytes
-//     list       = count u32, elements
+//     text        = length u32, UTF-8 or, from block 7 on, any bytes
+//     note        = time u64, then user, address and reason, each as length u16 and bytes
+//     list        = count u32, elements
 //
-//     version    = flags u8, [key length u32, key], mod revision i64, sub-revision u32,
-//                  [create revision i64, version i64, lease i64, value length u32, value]
+//     version     = flags u8, [key length u32, key], mod revision i64, sub-revision u32,
+//                   [create revision i64, version i64, lease i64, value length u32, value]
 //
-// Flag 1: the version belongs to the same key as the one before, and the key is left out. Flag 2:
-// the version is a deletion, and the last part is left out. Keys ascend; the versions of a key
-// descend. Only what the compaction leaves is there: all versions above the compacted revision and
-// for each key the newest at or below it, unless that is a deletion below it. So the bytes are a
-// function of the applied entries, whatever has been trimmed so far.
+// Flag 1 means that the version has the same key as the previous one, and omits the key. Flag 2
+// means that it is a tombstone, and omits the last part. Keys ascend, and the versions of a key
+// descend. Only versions that survive the last compaction are written: all above the compacted
+// revision, and each key's newest at or below it, unless that is a tombstone below it. The bytes
+// therefore depend only on the applied entries, not on the progress of trimming.
 //
-// Version 2 is written as long as the cluster's rules are of version 1, so that members of commit
-// `00d0c9c` can read it, and versions 3 and 4 as long as they are of versions 2 and 3.
+// Format version 2 is written in cluster version 1, so that release `00d0c9c` can read it. Format
+// versions 3 and 4 are written in cluster versions 2 and 3.
 //
-// Where there may be several blocks of a kind, each ends with the first item that makes it 64 KiB or more;
-// a decoder takes blocks of any size.
+// Where a kind may have several blocks, each ends with the first item that brings it to 64 KiB or
+// more. A decoder accepts blocks of any size.
 
 package enum SnapshotFormat {
-    /// The version without a block of rules.
+    /// The format version without the cluster block.
     static let firstVersion: UInt32 = 2
-    /// The version with one.
+    /// The format version that adds the cluster version, the quota and the alarms.
     static let versionWithRules: UInt32 = 3
-    /// The version with a block of users as well.
+    /// The format version that adds users and roles.
     static let versionWithUsers: UInt32 = 4
-    /// The version with what is remembered.
+    /// The format version that adds the change history and last wills.
     static let versionWithMemory: UInt32 = 5
-    /// The longest block a decoder accepts: far above any request, so above any version.
+    /// The longest block that a decoder accepts. It is far larger than any request, so every
+    /// version of a key fits.
     static let maximumBlockBytes = 1 << 30
-    /// Indexes, terms and revisions that a decoder accepts, at most.
+    /// The largest index, term or revision that a decoder accepts.
     static let maximumNumber: Int64 = 1 << 62
 
     enum BlockKind: UInt8 {
@@ -82,7 +87,7 @@ package enum SnapshotFormat {
         case wills = 10
     }
 
-    /// The version in which a store with these rules is written.
+    /// Returns the format version that is written in a cluster version.
     static func version(under rules: ClusterRules) -> UInt32 {
         if rules.version < ClusterRules.versionWithRules { return firstVersion }
         if rules.version < ClusterRules.versionWithUsers { return versionWithRules }
@@ -92,7 +97,7 @@ package enum SnapshotFormat {
     static let sameKeyFlag: UInt8 = 1
     static let deletionFlag: UInt8 = 2
 
-    /// The hash behind a block whose kind and payload are `bytes`.
+    /// Returns the hash that follows a block whose kind and payload are `bytes`.
     package static func hash(previous: UInt64, _ bytes: UnsafeRawBufferPointer) -> UInt64 {
         var hasher = RollingHash()
         hasher.combine(previous)

@@ -1,7 +1,8 @@
 import ByteCoding
 
-/// Builds tree, chains and history from the versions of a snapshot, in time linear to their bytes:
-/// keys come in order, and every change has its place in the history by revision and sub-revision.
+/// Builds the tree, the version chains and the revision history from a snapshot's versions in
+/// linear time. Keys arrive sorted, and revision and sub-revision give each change's position in
+/// the history.
 struct VersionLoader {
     private let revision: Int64
     private let compactedRevision: Int64
@@ -20,7 +21,7 @@ struct VersionLoader {
         self.compactedRevision = compactedRevision
     }
 
-    /// What the versions amount to.
+    /// The data structures built from the versions.
     struct Loaded {
         let tree: KeyTree<KeyOrder>
         let leasedKeys: KeyTree<LeaseOrder>
@@ -42,7 +43,7 @@ struct VersionLoader {
     private mutating func loadVersion(_ reader: inout ByteReader) throws(MalformedBytes) {
         let flags = try reader.integer(UInt8.self)
         guard flags & ~(SnapshotFormat.sameKeyFlag | SnapshotFormat.deletionFlag) == 0 else {
-            throw MalformedBytes("unknown flags")
+            throw MalformedBytes("a version has unknown flags")
         }
         guard flags & SnapshotFormat.sameKeyFlag != 0 else {
             let key = try reader.lengthPrefixed()
@@ -58,15 +59,15 @@ struct VersionLoader {
             try take(version)
             return
         }
-        guard let newer = last else { throw MalformedBytes("a key is missing") }
+        guard let newer = last else { throw MalformedBytes("the first version has no key") }
         // The newer version keeps its key's bytes alive for the call.
         let key = newer.withKey { $0 }
         let version = try readVersion(flags, key: key, &reader)
         withExtendedLifetime(newer) {}
         try check(version, before: newer)
-        // Nobody else knows these objects yet.
+        // These objects are not shared yet, so the link may be written.
         newer.withUnsafeMutablePointerToHeader { $0.pointee.previous = version }
-        // The newer one was taken last, and it is above the compaction.
+        // `newer` is the last change appended, because it is above the compacted revision.
         changes.noteReplaced(by: newer, version)
         try take(version)
     }
@@ -88,7 +89,7 @@ struct VersionLoader {
         let value = try reader.lengthPrefixed()
         guard create > 1, create <= mod, number > 0, number <= mod - create + 1,
             (number == 1) == (create == mod)
-        else { throw MalformedBytes("a version contradicts itself") }
+        else { throw MalformedBytes("a version has inconsistent revisions") }
         return VersionStorage.make(
             createRevision: create, modRevision: mod, version: number, lease: lease,
             subRevision: sub, previous: nil, key: key, value: value)
@@ -111,11 +112,13 @@ struct VersionLoader {
                 newer.version == version.version + 1
                 && newer.createRevision == version.createRevision
         }
-        guard isConsistent else { throw MalformedBytes("versions contradict each other") }
+        guard isConsistent else {
+            throw MalformedBytes("consecutive versions of a key are inconsistent")
+        }
     }
 
-    /// Checks that nothing is missing behind the oldest version of a key: above the compacted
-    /// revision only the version that created the key has none before it.
+    /// Checks that a key's chain is complete: above the compacted revision, only the version that
+    /// created the key may lack a predecessor.
     private func checkChainEnds() throws(MalformedBytes) {
         guard let last, last.modRevision > compactedRevision else { return }
         guard last.version == 1 else { throw MalformedBytes("a version is missing") }
@@ -123,7 +126,7 @@ struct VersionLoader {
 
     private mutating func take(_ version: VersionStorage) throws(MalformedBytes) {
         if version.modRevision < compactedRevision && version.isTombstone {
-            throw MalformedBytes("a deletion is compacted")
+            throw MalformedBytes("a tombstone is below the compacted revision")
         }
         versionCount += 1
         last = version
@@ -135,9 +138,9 @@ struct VersionLoader {
         }
     }
 
-    // MARK: The end
+    // MARK: Finishing
 
-    /// The loaded parts; `isLease` tells whether a lease exists.
+    /// Returns the loaded data structures. `isLease` reports whether a lease exists.
     consuming func finish(isLease: (Int64) -> Bool) throws(SnapshotError) -> Loaded {
         do { try checkChainEnds() } catch { throw .invalid("a version is missing") }
         leased.sort { left, right in
@@ -146,7 +149,7 @@ struct VersionLoader {
         }
         var leasedBuilder = KeyTree<LeaseOrder>.Builder()
         for version in leased {
-            guard isLease(version.lease) else { throw .invalid("a key's lease doesn't exist") }
+            guard isLease(version.lease) else { throw .invalid("a key's lease does not exist") }
             leasedBuilder.append(version)
         }
         return Loaded(
@@ -157,19 +160,18 @@ struct VersionLoader {
     }
 }
 
-/// The changes of a snapshot in the order of their keys, until they are put into that of their
-/// revisions.
+/// Holds a snapshot's changes in key order until they are sorted into revision order.
 ///
-/// A million versions don't fit into a processor's cache, and each look at one costs a trip to
-/// memory. So all that its place takes is noted, and its reference counted, while a version has just
-/// been made. With 1 M keys and 1.5 M further changes, a start spent 30 % of its time here.
+/// A million versions do not fit into the CPU cache, so each later access would be a cache miss.
+/// Everything needed for sorting is therefore copied, and the version retained, right after it is
+/// created. With 1 M keys and 1.5 M further changes, this step used to take 30 % of a start.
 private final class LoadedChanges {
     private struct Change {
-        /// Retained.
+        /// The version, with one retain that this object owns.
         let version: Unmanaged<VersionStorage>
         let revision: Int64
         let subRevision: UInt32
-        /// Logical bytes that the change superseded and no compaction has given back.
+        /// The logical bytes that the change superseded and no compaction has freed yet.
         var reclaimable: UInt64
     }
 
@@ -179,7 +181,7 @@ private final class LoadedChanges {
         for change in changes { change.version.release() }
     }
 
-    /// A change at the compacted revision has given back what it superseded.
+    /// Adds a change. One at the compacted revision has already freed what it superseded.
     func append(_ version: VersionStorage, isCompacted: Bool) {
         changes.append(
             Change(
@@ -188,20 +190,20 @@ private final class LoadedChanges {
                 reclaimable: isCompacted ? 0 : History.reclaimable(by: version, replacing: nil)))
     }
 
-    /// The change that was appended last superseded this version.
+    /// Records that the last appended change superseded `version`.
     func noteReplaced(by newer: VersionStorage, _ version: VersionStorage) {
         let last = changes.count - 1
         precondition(changes[last].version.toOpaque() == Unmanaged.passUnretained(newer).toOpaque())
         changes[last].reclaimable = History.reclaimable(by: newer, replacing: version)
     }
 
-    /// Puts the changes in the order they happened: counted per revision, then placed. Every
-    /// revision of the range has at least one change.
+    /// Builds the revision history with a counting sort. Every revision in the range must have at
+    /// least one change.
     func makeHistory(from first: Int64, through revision: Int64) throws(SnapshotError) -> History {
         let order = try places(from: first, through: revision)
         var history = History()
         for index in order {
-            // The reference that `append` counted becomes the history's.
+            // The history takes over the reference that `append` retained.
             history.append(
                 changes[index].version.takeRetainedValue(),
                 reclaiming: changes[index].reclaimable)
@@ -210,7 +212,8 @@ private final class LoadedChanges {
         return history
     }
 
-    /// For each place in the history the change that belongs there; each change has one place.
+    /// Returns the index of the change for each position in the history; each change has exactly
+    /// one.
     private func places(
         from first: Int64, through revision: Int64
     ) throws(SnapshotError) -> [Int] {
@@ -228,7 +231,7 @@ private final class LoadedChanges {
             let slot = Int(change.revision - first)
             let place = starts[slot] + Int(change.subRevision)
             guard place < starts[slot + 1], order[place] == -1 else {
-                throw .invalid("changes of a revision don't fit")
+                throw .invalid("the sub-revisions of a revision are not consecutive")
             }
             order[place] = index
         }

@@ -1,44 +1,44 @@
 import ByteCoding
 import EtcdWire
 
-// A restore makes a new cluster of what an old one held: of its store, or of another's keys and leases.
+// A restore creates a new cluster from an old cluster's store, or from etcd's keys and leases.
 //
-// The new cluster has the present keys, with their revisions and versions, and the leases. Its revision is
-// bumped past those that clients have seen, and all earlier ones count as compacted. So whoever watches or
-// caches notices, and reads anew.
+// The new cluster has the current keys, with their revisions and versions, and the leases. Its
+// revision is bumped past those that clients have seen, and all earlier revisions are treated as
+// compacted. Clients that watch or cache therefore notice the restore and reload.
 
-/// What a new cluster begins with, ready to be written as its first snapshot.
+/// The initial state of a restored cluster, ready to be written as its first snapshot.
 public struct RestoredState: Sendable {
-    /// The state.
+    /// A view of the restored store.
     public let view: StoreView
-    /// The members.
+    /// The members of the new cluster.
     public let membership: MembershipRecord
 
-    /// Leases in it.
+    /// The number of restored leases.
     public var leaseCount: Int { view.leases.count }
 
-    /// The index of the entry that the state counts as, and its term.
+    /// The log index of the restored snapshot.
     public static let index: UInt64 = 1
-    /// See `index`.
+    /// The term of the restored snapshot.
     public static let term: UInt64 = 1
 }
 
-/// Why something can't be part of a store.
+/// The reason that data cannot be restored or imported.
 public struct RestorationError: Error, Equatable, Sendable {
-    /// What is wrong with it.
+    /// The error text.
     public let reason: String
 }
 
 extension Store {
-    /// Leaves users and roles behind: everybody may do everything then.
+    /// Removes all users and roles, which disables authentication.
     public mutating func forgetUsers() { authBox = Boxed(AuthState()) }
 
-    /// The present state as the beginning of a new cluster.
+    /// Turns the current state into the initial state of a new cluster.
     ///
     /// - Parameters:
-    ///   - bump: what is added to the revision; may be 0.
-    ///   - tokenSecret: random; a store with users needs one. Who logged in at the old cluster must log in
-    ///     again.
+    ///   - bump: The amount to add to the revision; may be 0.
+    ///   - tokenSecret: A new random secret, required if the store has users. It invalidates the
+    ///     old cluster's tokens.
     public consuming func restored(
         bumpingRevisionBy bump: UInt64, membership record: MembershipRecord,
         tokenSecret: [UInt8] = []
@@ -46,18 +46,18 @@ extension Store {
         guard bump <= SnapshotFormat.maximumNumber - revision else {
             throw RestorationError(
                 reason: """
-                    its revision is \(revision), which leaves no room for a bump of \(bump); give a \
+                    its revision is \(revision), which is too high for a bump of \(bump); use a \
                     smaller --bump-revision
                     """)
         }
         revision += Int64(bump)
         compactedRevision = revision
         (appliedIndex, appliedTerm) = (RestoredState.index, RestoredState.term)
-        // Rules and alarms were the old members'; the new ones agree on theirs.
+        // The quota and alarms belonged to the old members; the new ones set their own.
         var auth = auth
         let hasUsers = !auth.isPristine
         guard !hasUsers || tokenSecret.count == AuthState.tokenSecretBytes else {
-            throw RestorationError(reason: "its users couldn't log in without a secret for tokens")
+            throw RestorationError(reason: "it has users, but no token secret was supplied")
         }
         auth.tokenSecret = hasUsers ? tokenSecret : []
         authBox = Boxed(auth)
@@ -77,7 +77,8 @@ extension Store {
         return RestoredState(view: takeView(), membership: record)
     }
 
-    /// Each revision has a change, and this one is the deletion of a key that doesn't exist.
+    /// Gives the bumped revision a change, as every revision must have: the deletion of a key that
+    /// does not exist.
     fileprivate mutating func markRestored() {
         var key: [UInt8] = [0]
         while current(key[...]) != nil { key.append(0) }
@@ -91,28 +92,29 @@ extension Store {
     }
 }
 
-/// Takes the keys and leases of another store over, and believes nothing that is said of them.
+/// Imports and checks the keys and leases of another store, which are untrusted.
 public struct StoreImport: ~Copyable {
-    /// Bytes of a key with its value. Both must fit into one frame of a snapshot.
+    /// The maximum combined size of a key and its value, which must fit into one snapshot frame.
     public static let maximumPairBytes = 15 << 20
 
     private var store = Store()
 
-    /// An import of nothing yet.
+    /// Creates an empty import.
     public init() {}
 
-    /// Takes a lease over.
+    /// Imports a lease.
     public mutating func add(_ lease: LeaseInfo) throws(RestorationError) {
         guard lease.id != 0, lease.grantedSeconds > 0,
             lease.grantedSeconds <= StoreLimits.maximumLeaseSeconds
         else {
             throw RestorationError(
-                reason: "lease \(lease.id) can't have \(lease.grantedSeconds) seconds")
+                reason:
+                    "lease \(lease.id) has an invalid ID or TTL (\(lease.grantedSeconds) seconds)")
         }
         store.leases[lease.id] = LeaseInfo(id: lease.id, grantedSeconds: lease.grantedSeconds)
     }
 
-    /// Takes a put over, which replaces what was taken over of that key before.
+    /// Imports a put, replacing any earlier one of the same key.
     public mutating func put(_ pair: KeyValue) throws(RestorationError) {
         let numbers = pair.numbers
         let (create, mod) = (numbers.createRevision, numbers.modRevision)
@@ -120,24 +122,24 @@ public struct StoreImport: ~Copyable {
         guard pair.key.count + pair.value.count <= Self.maximumPairBytes else {
             throw RestorationError(
                 reason: """
-                    a key with its value has \(pair.key.count + pair.value.count) bytes, more than \
-                    \(Self.maximumPairBytes)
+                    a key and its value have \(pair.key.count + pair.value.count) bytes; the \
+                    maximum is \(Self.maximumPairBytes)
                     """)
         }
         guard create > 1, create <= mod, mod <= SnapshotFormat.maximumNumber, numbers.version > 0,
             numbers.version <= mod - create + 1, (numbers.version == 1) == (create == mod)
-        else { throw RestorationError(reason: "the revisions of a key contradict each other") }
+        else { throw RestorationError(reason: "a key has inconsistent revisions") }
         store.revision = max(store.revision, mod)
         store.tree.upsert(VersionStorage.make(pair, lease: numbers.lease))
     }
 
-    /// Takes a deletion over.
+    /// Imports a deletion.
     public mutating func delete(_ key: ArraySlice<UInt8>) {
         guard let version = store.current(key) else { return }
         store.tree.remove(positionOf: version)
     }
 
-    /// Takes etcd's users and roles over, by the changes that would make them.
+    /// Imports etcd's users and roles by applying the changes that would create them.
     public mutating func add(
         users: [[UInt8]], roles: [[UInt8]], isEnabled: Bool
     ) throws(RestorationError) {
@@ -148,15 +150,15 @@ public struct StoreImport: ~Copyable {
             if isEnabled { _ = try auth.apply(AuthEntry(.enable, tokenSecret: [])) }
         } catch {
             throw RestorationError(
-                reason: "its users and roles can't be taken over: \(error.message)")
+                reason: "its users and roles cannot be imported: \(error.message)")
         }
         store.authBox = Boxed(auth)
     }
 
-    /// Keys taken over.
+    /// The number of imported keys.
     public var keyCount: Int { store.tree.count }
 
-    /// Leaves keys without a lease whose lease isn't there, and says how many.
+    /// Detaches keys from leases that do not exist, and returns the number of such keys.
     public mutating func releaseStrays() -> Int {
         var strays: [VersionStorage] = []
         store.tree.reader.scan(.everything) { version in
@@ -167,12 +169,12 @@ public struct StoreImport: ~Copyable {
         return strays.count
     }
 
-    /// What was taken over, as the beginning of a new cluster.
+    /// Turns the imported data into the initial state of a new cluster.
     ///
     /// - Parameters:
-    ///   - revision: the newest of the other store, which may be a deletion's.
-    ///   - bump: what is added to the revision; may be 0.
-    ///   - tokenSecret: random; needed if users were taken over.
+    ///   - revision: The source's newest revision, which may be that of a deletion.
+    ///   - bump: The amount to add to the revision; may be 0.
+    ///   - tokenSecret: A new random secret, required if users were imported.
     public consuming func restored(
         from revision: Int64, bumpingRevisionBy bump: UInt64, membership: MembershipRecord,
         tokenSecret: [UInt8] = []

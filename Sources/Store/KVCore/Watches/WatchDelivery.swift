@@ -2,16 +2,16 @@ import EtcdWire
 
 /// One message for one watch stream.
 public struct WatchDelivery: Sendable {
-    /// What the message says.
+    /// The content of a message.
     public enum Kind: Sendable {
-        /// The watch exists now.
+        /// The watch was created.
         case created
-        /// The watch was refused; it never existed.
+        /// The create request was rejected, so the watch never existed.
         case refused(reason: String)
-        /// Events. `fragment`: the rest of the last revision follows.
+        /// A batch of events. With `fragment`, the rest of the last revision follows.
         case events(EventBatch, fragment: Bool)
-        /// The watch is gone: cancelled by the client (compact revision 0, no reason), or because
-        /// a compaction passed what it had still to report.
+        /// The watch has ended. The client canceled it (compact revision 0, no reason), a
+        /// compaction passed its undelivered events, or its user lost permission.
         case canceled(compactRevision: Int64, reason: String)
         /// Every event up to the header's revision has been delivered.
         case progress
@@ -20,18 +20,18 @@ public struct WatchDelivery: Sendable {
     /// The watch id of messages that concern no single watch.
     public static let noWatchID: Int64 = -1
 
-    /// The stream to send it on.
+    /// The stream that the message is sent on.
     public let stream: UInt64
     /// The watch, or `noWatchID`.
     public let watchID: Int64
-    /// The revision for the header: everything up to it that concerns the watch has been
-    /// delivered with or before this message, unless `fragment`.
+    /// The revision for the header. Unless this is a fragment, all of the watch's events up to it
+    /// have been delivered with or before this message.
     public let revision: Int64
-    /// What the message says.
+    /// The content of the message.
     public let kind: Kind
 
-    /// Encodes the `WatchResponse`. The header's revision is the delivery's, whatever the one given.
-    /// Events beyond about `headBytes` are not copied.
+    /// Encodes the `WatchResponse`, with the delivery's revision in its header. Events beyond about
+    /// `headBytes` are not copied.
     public func encode(_ header: ResponseHeader, headBytes: Int) -> WatchMessage {
         var header = header
         header.revision = revision
@@ -72,9 +72,10 @@ public struct WatchDelivery: Sendable {
 
 /// An encoded `WatchResponse`. A large one is in pieces, which can be sent in steps.
 public struct WatchMessage: Sendable {
-    /// The beginning, with the first event if there is any. Usually the whole message.
+    /// The first piece, which includes the first event if there is one. It is usually the whole
+    /// message.
     public internal(set) var head: [UInt8] = []
-    /// What follows.
+    /// The remaining pieces.
     public internal(set) var rest: [[UInt8]] = []
 
     /// The size of all pieces.
@@ -91,17 +92,18 @@ struct EventEncoder {
     private var plain: [UInt8]?
     private var withPrevious: [UInt8]?
 
-    /// An encoder for a change; the value before it may be shown if no compaction covers it.
+    /// Creates an encoder for a change. The previous value is included only if it has not been
+    /// compacted.
     init(_ version: VersionStorage, compactedRevision: Int64) {
         self.version = version
         let isVisible = version.modRevision - 1 >= compactedRevision
         previous = isVisible ? version.previous.flatMap { $0.isTombstone ? nil : $0 } : nil
     }
 
-    /// The size of what it has encoded.
+    /// The size of the variants encoded so far.
     var byteCount: Int { (plain?.count ?? 0) + (withPrevious?.count ?? 0) }
 
-    /// The event as a watcher wants it.
+    /// Returns the encoded event, with or without the previous key-value.
     mutating func event(prevKV: Bool) -> [UInt8] {
         guard prevKV, let previous else {
             if let plain { return plain }
@@ -117,7 +119,7 @@ struct EventEncoder {
 
     private static func encode(_ version: VersionStorage, _ previous: VersionStorage?) -> [UInt8] {
         var out: [UInt8] = []
-        // Enough for every number of both key-values.
+        // The extra capacity covers the integer fields of both key-values.
         let bytes = version.keyLength + version.valueLength
         out.reserveCapacity(
             bytes + 80 + (previous.map { $0.keyLength + $0.valueLength + 64 } ?? 0))

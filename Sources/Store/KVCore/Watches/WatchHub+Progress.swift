@@ -1,13 +1,13 @@
-/// Progress notifications. Clients take one for a bookmark, so none is sent while the hub is busy:
-/// a synced watcher may then still lack events.
+/// Progress notifications. Clients use them as bookmarks, so none is sent while the hub is busy: a
+/// synced watcher may then still lack events.
 ///
 /// A bookmark must not move back either, because etcd's Go client resumes from the last one:
 /// 1. A client receives revision 9, and resumes at 10 on a member that has applied only 4.
 /// 2. That member reports progress at 4.
 /// 3. After the next reconnection, the client resumes at 5 and receives 5 to 9 again.
 extension WatchHub {
-    /// Answers a progress request if every watcher of the stream is synced, and none is ahead of this
-    /// member; drops it otherwise, as etcd does.
+    /// Responds to a progress request if every watcher of the stream is synced and none is ahead of
+    /// this member. Otherwise it drops the request, as etcd does.
     public mutating func progress(stream: UInt64, into deliveries: inout [WatchDelivery]) {
         guard let state = streams[stream], !state.watchers.isEmpty, state.unsyncedCount == 0,
             !state.hasWatcher(aheadOf: revision)
@@ -22,8 +22,9 @@ extension WatchHub {
                 kind: .progress))
     }
 
-    /// Sends progress to each synced watch that asked for it and got nothing since the last call.
-    /// The owner calls it about every ten minutes. `step` does what this call leaves.
+    /// Sends a progress notification to each synced watch that requested them and has received
+    /// nothing since the last call. The owner calls this about every ten minutes, and `step`
+    /// finishes the work.
     public mutating func notifyProgress(into deliveries: inout [WatchDelivery]) {
         guard !isNotifying else { return }
         isNotifying = true

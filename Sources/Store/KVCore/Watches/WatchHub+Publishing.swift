@@ -2,13 +2,17 @@ import Bounds
 
 /// Matches new changes with the synced watchers, and delivers them, one revision at a time.
 ///
-/// This can stop anywhere. Between two steps, watchers may be created or canceled, and streams paused.
+/// This can stop anywhere. Between two steps, watchers may be created or canceled, and streams
+/// paused.
 extension WatchHub {
-    /// How far the revision after `publishedRevision` has got. The watchers' `batch` holds its events.
+    /// The progress of publishing the revision after `publishedRevision`. Each watcher's `batch`
+    /// holds its events.
     struct Matches {
-        /// The numbers of its changes that are not completely matched; nil before it has begun.
+        /// The numbers of the revision's changes that are not fully matched; nil before matching
+        /// starts.
         var changes: Range<Int>?
-        /// The watchers of the first of those changes, as the index had them.
+        /// The watchers of the first unmatched change, as they were in the index when its matching
+        /// started.
         var groups: [[Watcher]] = []
         var nextGroup: Int = 0
         var nextSlot: Int = 0
@@ -22,15 +26,17 @@ extension WatchHub {
     /// Copying this many bytes takes about as long as visiting a watcher.
     private static let bytesPerVisit: Int = 256
 
-    /// Takes note of a store's newest revision while nobody watches. `publish` would come to the same,
-    /// but to lend it a store that is being changed costs a copy of it.
+    /// Records the store's newest revision while there are no watchers. `publish` would have the
+    /// same effect, but passing it a store that is being mutated costs a copy.
     public mutating func advance(to newRevision: Int64) {
-        precondition(watcherCount == 0 && publishedRevision == revision, "watchers would miss it")
+        precondition(
+            watcherCount == 0 && publishedRevision == revision,
+            "cannot skip a revision while the hub has watchers or unpublished changes")
         (revision, publishedRevision) = (newRevision, newRevision)
     }
 
-    /// Delivers the changes that were made since the last call to the synced watchers. To be called
-    /// before any of them is compacted. If they take more than one step, the hub is busy afterwards.
+    /// Delivers the changes since the last call to the synced watchers. Call this before any of
+    /// them is compacted. If they take more than one step, the hub is busy afterwards.
     public mutating func publish(
         changesOf store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) {
@@ -68,7 +74,7 @@ extension WatchHub {
         let first: Int = store.history.firstNumber(atOrAfter: next)
         precondition(
             first < store.history.end && store.history[first].version.modRevision == next,
-            "revisions are published in order, each once, before their compaction")
+            "revisions must be published in order, once each, and before their compaction")
         return first..<store.history.firstNumber(atOrAfter: next + 1)
     }
 
@@ -92,7 +98,7 @@ extension WatchHub {
         return true
     }
 
-    /// Returns how many bytes it has copied.
+    /// Adds the change's event to a watcher's batch, and returns the number of bytes copied.
     private mutating func match(
         _ watcher: Watcher, _ version: VersionStorage, _ encoder: inout EventEncoder
     ) -> Int {
@@ -140,7 +146,8 @@ extension WatchHub {
         let isStreamServed: Bool = stream.publishedBytes(inTurn: turn) >= portions.streamBytes
         guard !isStreamServed, publishedBytes < portions.fanOutBytes else {
             (isStreamServed ? Bound.watchStream : .watchFanOut).reached()
-            // The share is used up: the rest catches up, and the owner may pause streams first.
+            // The budget is used up. The remaining watchers catch up later, so the owner can pause
+            // streams first.
             return fallBehind(watcher)
         }
         stream.notePublished(watcher.batch.byteCount, inTurn: turn)
@@ -156,8 +163,9 @@ extension WatchHub {
         enqueue(watcher)
     }
 
-    /// The owner has taken all deliveries, to hand them to those who pause streams. The shares are
-    /// not renewed while the hub is busy, so that fan-out cannot delay a backlog of entries for long.
+    /// Renews the fan-out budgets once the owner has taken all deliveries and can pause slow
+    /// streams. They are not renewed while the hub is busy, so that fan-out cannot delay a backlog
+    /// of entries for long.
     public mutating func deliveriesTaken() {
         guard !isBusy else { return }
         (publishedBytes, publishedEvents) = (0, 0)

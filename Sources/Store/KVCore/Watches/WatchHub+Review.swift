@@ -9,8 +9,8 @@ extension WatchHub {
         var firstMissed: Int64?
     }
 
-    /// Ends the watches of those who may not read what they watch any more. If that takes more than
-    /// one step, the hub is busy afterwards.
+    /// Cancels the watches whose users have lost read permission for their range. If that takes
+    /// more than one step, the hub is busy afterwards.
     public mutating func endForbidden(
         by store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) {
@@ -19,12 +19,12 @@ extension WatchHub {
         reviewSome(in: store, into: &deliveries)
     }
 
-    /// Tells the hub that the store was replaced, by an installed snapshot for instance. Watchers
-    /// that are still permitted go on where they were, from the new store's history.
+    /// Handles a replaced store, for example after a snapshot is installed. Watchers that still
+    /// have permission resume at their position, from the new store's history.
     public mutating func storeReplaced(
         by store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) {
-        precondition(store.revision >= revision, "a member never goes back")
+        precondition(store.revision >= revision, "the new store must not have an older revision")
         review = Review(firstMissed: review?.firstMissed ?? publishedRevision + 1)
         matches = Matches()
         (revision, publishedRevision) = (store.revision, store.revision)
@@ -40,7 +40,7 @@ extension WatchHub {
         }
         guard watchers.isVisited else { return Bound.watchReview.reached() }
         review = nil
-        // The review has taken the cursor from the progress notifications.
+        // The review used the shared cursor, so an unfinished progress round must restart.
         if isNotifying { watchers.rewind() }
     }
 
@@ -58,7 +58,7 @@ extension WatchHub {
         do throws(EtcdError) {
             try store.check(watcher.range, by: watcher.principal)
             watcher.stagedValues = try store.filter(watcher.range, for: watcher.principal)
-            // What it has replayed so far was filtered by its earlier permissions.
+            // The events replayed so far were filtered by the watcher's earlier permissions.
             if watcher.stagedValues != nil { watcher.restartReplay() }
         } catch {
             deliver(

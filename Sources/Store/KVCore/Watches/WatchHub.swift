@@ -3,17 +3,18 @@ import EtcdWire
 
 /// All watches of one member.
 ///
-/// A watcher is *synced* when everything published so far has been delivered to it; it then waits
-/// in an index for the next change. Any other catches up from the store's history, in batches, and
-/// joins the index when it reaches the published revision. Nothing is kept per watcher meanwhile,
-/// so slow streams cost no memory: a paused stream's watchers just fall back to catching up.
+/// A watcher is *synced* when all published events have been delivered to it; it then waits in an
+/// index for the next change. An unsynced watcher catches up from the store's history in batches,
+/// and joins the index when it reaches the published revision. No events are queued per watcher, so
+/// slow streams cost no memory: the watchers of a paused stream simply become unsynced.
 ///
-/// The owner calls `publish` after applying each entry, or `advance` while nobody watches, and
-/// `catchUp` while it answers `more`. Work that visits many watchers or changes is left unfinished,
-/// for `step`. While the hub is busy with it, the owner applies no entry, and nobody catches up.
+/// The owner calls `publish` after applying each entry, or `advance` while there are no watchers,
+/// and calls `catchUp` until it no longer returns `more`. Work that visits many watchers or changes
+/// is continued by `step`. While the hub is busy with it, the owner applies no entry and no watcher
+/// catches up.
 ///
-/// `@unchecked Sendable`: the hub has one owner at a time, and its watchers are reachable through
-/// it only, so they move between threads together with it.
+/// It is `@unchecked Sendable` because it has one owner at a time, and its watchers are reachable
+/// only through it, so they move between threads together.
 public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// Whether watchers wait for `catchUp`.
     public var needsCatchUp: Bool { queueStart < queue.count || suspended != nil }
@@ -27,41 +28,41 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// Whether anything waits for `step`.
     public var needsStep: Bool { isBusy || isNotifying || !progressRequests.isEmpty }
 
-    /// The store's revision, as the hub was last told.
+    /// The store's revision as of the last `publish`, `advance` or `storeReplaced`.
     public internal(set) var revision: Int64
     /// The newest revision that all synced watchers have.
     var publishedRevision: Int64
-    /// Watches of all streams.
+    /// The number of watches on all streams.
     public private(set) var watcherCount = 0
-    /// Changes of the history that the latest `catchUp` looked at.
+    /// The number of past changes that the latest `catchUp` examined.
     public private(set) var scannedChanges: Int = 0
-    /// How much is given at once.
+    /// The limits on the work of one step.
     public let portions: WatchPortions
 
     private(set) var streams: [UInt64: WatchStream] = [:]
-    /// Closed streams whose watchers `sweep` has yet to remove. They are paused for good.
+    /// Closed streams whose watchers `sweep` has yet to remove. They stay paused.
     private var closedStreams: [WatchStream] = []
     private(set) var index = WatchIndex()
-    /// Includes those of closed streams.
+    /// All watchers, including those of closed streams.
     var watchers: WatcherList = WatcherList()
     private var queue: [Watcher] = []
     private var queueStart = 0
-    /// The watcher whose replay stopped within a revision. It comes before the queue.
+    /// The watcher whose replay stopped within a revision. It is served before the queue.
     private var suspended: Watcher?
     /// Bytes published to all streams since the owner took deliveries.
     var publishedBytes = 0
-    /// Events matched in that time.
+    /// Events matched since the owner took deliveries.
     var publishedEvents: Int = 0
-    /// Counts how often it did.
+    /// A counter that increases each time the owner takes deliveries.
     var turn = 1
     var matches: Matches = Matches()
     var review: Review?
     /// Whether a round of progress notifications is unfinished.
     var isNotifying: Bool = false
-    /// Streams that asked for progress while the hub was busy.
+    /// The streams that requested progress while the hub was busy.
     var progressRequests: Set<UInt64> = []
 
-    /// A hub for a store at this revision.
+    /// Creates a hub for a store at this revision.
     public init(revision: Int64, portions: WatchPortions = WatchPortions()) {
         self.revision = revision
         publishedRevision = revision
@@ -70,23 +71,23 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     // MARK: Requests
 
-    /// What became of a create request.
+    /// The result of a create request.
     public enum CreateResult: Equatable, Sendable {
         /// The watch has this id.
         case created(watchID: Int64)
-        /// The watch was created and, since it begins below the compaction, cancelled at once.
+        /// The watch was created and immediately canceled, because its start revision is compacted.
         case compacted(watchID: Int64)
-        /// The request was refused.
+        /// The request was rejected.
         case refused
     }
 
     /// The streams that have watches, in ascending order.
     public var streamIDs: [UInt64] { streams.keys.sorted() }
 
-    /// The watches on a stream.
+    /// Returns the number of watches on a stream.
     public func watcherCount(on stream: UInt64) -> Int { streams[stream]?.ordered.count ?? 0 }
 
-    /// Creates a watch on a stream, which begins to exist with its first watch. The answer is
+    /// Creates a watch, and its stream if this is the stream's first watch. The response is
     /// appended to `deliveries`.
     public mutating func create(
         stream: UInt64, _ request: WatchCreateRequest, by principal: Principal? = nil,
@@ -127,7 +128,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         return .created(watchID: id)
     }
 
-    /// Tells a client that its watch doesn't come into being.
+    /// Delivers the rejection of a create request.
     public func refuse(
         stream: UInt64, _ reason: String, into deliveries: inout [WatchDelivery]
     ) {
@@ -137,7 +138,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
                 kind: .refused(reason: reason)))
     }
 
-    /// The wished id if it is free, or the next free one for 0.
+    /// Returns the requested ID if it is free, or the next free one for 0.
     private func takeID(on stream: WatchStream, wish: Int64) -> Int64? {
         guard wish == 0 else { return stream.watchers[wish] == nil ? wish : nil }
         while stream.watchers[stream.nextID] != nil { stream.nextID += 1 }
@@ -145,7 +146,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         return stream.nextID
     }
 
-    /// Ends a watch at its client's wish. An id nobody has is passed over silently, as in etcd.
+    /// Cancels a watch at its client's request. As in etcd, an unknown ID is ignored.
     public mutating func cancel(
         stream: UInt64, watchID: Int64, into deliveries: inout [WatchDelivery]
     ) {
@@ -174,13 +175,13 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Stops deliveries to a stream whose client doesn't keep up: its watchers fall behind and
-    /// catch up after `resume`.
+    /// Stops deliveries to a stream whose client is too slow. Its watchers fall behind, and catch
+    /// up after `resume`.
     public mutating func pause(stream: UInt64) {
         streams[stream]?.isPaused = true
     }
 
-    /// Goes on delivering to a stream.
+    /// Resumes deliveries to a paused stream.
     public mutating func resume(stream: UInt64) {
         guard let state = streams[stream], state.isPaused else { return }
         state.isPaused = false
@@ -200,7 +201,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         sendDueProgress(into: &deliveries)
     }
 
-    // MARK: States of a watcher
+    // MARK: Watcher states
 
     private mutating func synchronize(_ watcher: Watcher) {
         watcher.isSynced = true
@@ -297,15 +298,15 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     // MARK: Catching up
 
-    /// Whether anything is left to do.
+    /// Whether any watcher still needs to catch up.
     public enum CatchUpResult: Equatable, Sendable {
-        /// Every watcher of a stream that isn't paused is synced.
+        /// Every watcher of an unpaused stream is synced.
         case synced
-        /// Call again.
+        /// The owner must call `catchUp` again.
         case more
     }
 
-    /// Lets watchers that are behind come closer, with about `maxBytes` of events in all.
+    /// Replays missed events to unsynced watchers, about `maxBytes` in total.
     public mutating func catchUp(
         store: borrowing Store, maxBytes: Int, into deliveries: inout [WatchDelivery]
     ) -> CatchUpResult {
@@ -331,7 +332,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
             bytes += turn.bytes
             scanned += max(1, turn.scanned)
             guard watcher.suspendedAt == nil else {
-                // It goes first again, so that the watchers do not all hold a part of a revision.
+                // Serve it first in the next round, so that only one watcher holds a partial
+                // revision.
                 watcher.isQueued = true
                 suspended = watcher
                 break
@@ -347,8 +349,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 }
 
 extension WatchCreateRequest {
-    /// The keys that it is about. The empty key is the smallest there can be. The copies let go of the
-    /// request's buffer.
+    /// The watched keys. An empty key means the smallest possible key. The bytes are copied so that
+    /// the watcher does not retain the request's buffer.
     var range: KeyRange {
         KeyRange(
             key: key.isEmpty ? [0] : [UInt8](key)[...], rangeEnd: [UInt8](rangeEnd)[...])

@@ -1,23 +1,23 @@
-/// Watchers that wait for the next change, found by the key that changes.
+/// The synced watchers, indexed by the keys that they watch.
 ///
-/// Exact keys are looked up in a dictionary, ranges in an interval tree: finding the watchers of a
-/// change costs a logarithm and the matches, however many others there are.
+/// Single keys are in a dictionary and ranges in an interval tree. Finding the watchers of a change
+/// takes logarithmic time plus the number of matches.
 struct WatchIndex {
     private var exact: [UInt64: [Group]] = [:]
     private var ranges = IntervalTree()
 
-    /// The watchers of one and the same key or range.
+    /// The watchers of one key or range.
     struct Group {
         let range: KeyRange
         var watchers: [Watcher] = []
 
-        /// Adds a watcher and notes its place in it.
+        /// Adds a watcher and records its slot.
         mutating func add(_ watcher: Watcher) {
             watcher.slot = watchers.count
             watchers.append(watcher)
         }
 
-        /// Fills the watcher's place with the last one.
+        /// Removes a watcher by moving the last one into its slot.
         mutating func remove(_ watcher: Watcher) {
             let slot = watcher.slot
             precondition(watchers[slot] === watcher)
@@ -64,7 +64,7 @@ struct WatchIndex {
         let hash = WatchIndex.hash(watcher.range)
         guard var groups = exact.removeValue(forKey: hash),
             let index = groups.firstIndex(where: { $0.range.start == watcher.range.start })
-        else { preconditionFailure("the watcher is in the index") }
+        else { preconditionFailure("the watcher is not in the index") }
         groups[index].remove(watcher)
         if groups[index].watchers.isEmpty { groups.remove(at: index) }
         if !groups.isEmpty { exact[hash] = groups }
@@ -79,13 +79,13 @@ struct WatchIndex {
     }
 }
 
-/// Key ranges with their watchers: a treap by start and end whose nodes know the farthest end below
-/// them. Priorities come from a counter, so the shape is a function of the calls.
+/// Key ranges with their watchers: a treap ordered by start and end, whose nodes track the farthest
+/// end in their subtree. Priorities derive from a counter, so the shape is deterministic.
 private struct IntervalTree {
     private struct Node {
         var group: WatchIndex.Group
         let priority: UInt64
-        /// Node that reaches farthest among this one and those below it.
+        /// The node in this subtree whose range has the farthest end.
         var farthest: Int
         var left = -1
         var right = -1
@@ -104,7 +104,8 @@ private struct IntervalTree {
         case (.unbounded, _): return 1
         case (_, .unbounded): return -1
         case (.before(let left), .before(let right)): return compareBytes(left, right)
-        case (.single, _), (_, .single): preconditionFailure("single keys have their own index")
+        case (.single, _), (_, .single):
+            preconditionFailure("a single key does not belong in the interval tree")
         }
     }
 
@@ -117,7 +118,7 @@ private struct IntervalTree {
         switch nodes[index].group.range.bound {
         case .unbounded: return true
         case .before(let end): return end.withUnsafeBytes { compareBytes(key, $0) } < 0
-        case .single: preconditionFailure("single keys have their own index")
+        case .single: preconditionFailure("a single key does not belong in the interval tree")
         }
     }
 
@@ -188,7 +189,7 @@ private struct IntervalTree {
     }
 
     private mutating func remove(_ watcher: Watcher, at index: Int) -> Int {
-        precondition(index >= 0, "the watcher is in the index")
+        precondition(index >= 0, "the watcher is not in the index")
         let order = IntervalTree.compare(watcher.range, nodes[index].group.range)
         if order == 0 {
             nodes[index].group.remove(watcher)

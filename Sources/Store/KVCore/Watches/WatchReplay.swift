@@ -1,15 +1,15 @@
 import Bounds
 
-/// One watcher's share of a round of catching up.
+/// One watcher's turn in a catch-up round.
 struct CatchUpTurn {
     let watcher: Watcher
     /// The last revision to replay.
     let through: Int64
-    /// What is left of the round.
+    /// The round's remaining budgets for event bytes and scanned changes.
     let byteLimit: Int
     let scanLimit: Int
     private let fragmentBytes: Int
-    /// The size of the watcher's batch from which it gets no further revision.
+    /// The batch size at which the watcher gets no further revision in this turn.
     private var rowBytes: Int
 
     /// The first revision whose replay has not begun.
@@ -35,8 +35,8 @@ struct CatchUpTurn {
         rowBytes = 0
     }
 
-    /// Whether the turn ends before the change: at a revision's first change only, so that no
-    /// revision is split.
+    /// Returns whether the turn ends before this change. It ends only at a revision's first change,
+    /// so that no revision is split.
     mutating func stops(before version: VersionStorage) -> Bool {
         guard version.modRevision >= nextRevision else { return false }
         if bytes >= rowBytes || scanned >= scanLimit {
@@ -48,10 +48,11 @@ struct CatchUpTurn {
         return false
     }
 
-    /// Whether the round is used up. Within a revision, the watcher then keeps its batch for the next.
+    /// Whether the round's budget is used up. Within a revision, the watcher then keeps its batch
+    /// for the next round.
     var isExhausted: Bool { bytes >= byteLimit || scanned >= scanLimit }
 
-    /// Takes a change that matches the watcher's keys.
+    /// Adds the event for a change in the watcher's range, unless it is filtered out.
     mutating func take(_ version: VersionStorage, compactedRevision: Int64) {
         guard watcher.wants(version) else { return }
         var encoder = EventEncoder(version, compactedRevision: compactedRevision)
@@ -60,7 +61,7 @@ struct CatchUpTurn {
         watcher.batch.append(event, fragmentBytes: fragmentBytes)
     }
 
-    /// Notes that everything was replayed.
+    /// Records that the replay is complete.
     mutating func finish() {
         nextRevision = through + 1
     }
@@ -77,8 +78,8 @@ extension Store {
                 turn.watcher.range, from: turn.nextRevision, through: turn.through,
                 looks: portions.keys)
         {
-            // Counted when it is done: what others have left of the round must not keep a watcher
-            // where it is.
+            // Charge the cost afterwards, so that a nearly spent round cannot keep this watcher
+            // from making progress.
             defer { turn.scanned += portions.changesForKeys }
             for version in matches {
                 if turn.stops(before: version) { return }
@@ -105,8 +106,8 @@ extension Store {
         turn.finish()
     }
 
-    /// The changes of a range between two revisions in order, found by its keys instead of the
-    /// whole history; nil if the range is too wide for that.
+    /// Returns a range's changes between two revisions in order, by looking up its keys instead of
+    /// scanning the history. Returns nil if that would examine more than `limit` keys and versions.
     private func collectChanges(
         _ range: KeyRange, from: Int64, through: Int64, looks limit: Int
     ) -> [VersionStorage]? {

@@ -1,39 +1,39 @@
 import EtcdWire
 
-/// One watch. Reachable through its hub only, so it is touched by the hub's owner alone.
+/// One watch. It is reachable only through its hub, so only the hub's owner accesses it.
 final class Watcher {
-    /// Forgets its watchers before it goes.
+    /// Unowned, because a stream removes its watchers before it is freed.
     unowned let stream: WatchStream
     let id: Int64
-    /// Who listens; nil while users don't count.
+    /// The watch's user; nil while authentication is disabled.
     let principal: Principal?
     let range: KeyRange
     let filters: WatchFilters
-    /// Follows the permissions of who listens.
+    /// The filter for staged rollout values, updated when the user's permissions change.
     var stagedValues: StagedValueFilter?
     let prevKV: Bool
     let fragment: Bool
     let progressNotify: Bool
 
-    /// The first revision not delivered yet. For a synced watcher only a lower bound: it is in the
-    /// index and gets whatever is published.
+    /// The first revision not delivered yet. For a synced watcher this is only a lower bound,
+    /// because it receives every published event through the index.
     var nextRevision: Int64
     /// Whether the watcher is in the index.
     var isSynced = false
-    /// Whether the watcher stands in the queue of those that catch up.
+    /// Whether the watcher is in the catch-up queue.
     var isQueued = false
     var isCanceled = false
     /// Whether anything was sent since the last round of progress notifications.
     var wasServed = false
-    /// The place in its group of the index.
+    /// The watcher's position in its group of the index.
     var slot = 0
-    /// The place in its stream's `ordered`.
+    /// The watcher's position in its stream's `ordered`.
     var streamSlot: Int = 0
-    /// The place in the hub's `WatcherList`.
+    /// The watcher's position in the hub's `WatcherList`.
     var listSlot: Int = 0
     /// The matching events of the revisions being published or replayed.
     var batch: EventBatch = EventBatch()
-    /// The number of the change, within a revision, with which its replay continues.
+    /// The number of the change at which a replay that stopped within a revision resumes.
     var suspendedAt: Int?
 
     init(
@@ -66,20 +66,21 @@ final class Watcher {
     }
 }
 
-/// A client's stream with the watches on it. Each watcher knows its own, so that nothing is looked
-/// up for each event.
+/// A client's stream and its watches. Each watcher references its stream, so that delivering an
+/// event needs no lookup.
 final class WatchStream {
     let id: UInt64
     private(set) var watchers: [Int64: Watcher] = [:]
-    /// The same watchers, in an order that depends only on the calls.
+    /// The same watchers, in a deterministic order.
     private(set) var ordered: [Watcher] = []
-    /// Includes every watcher that is ahead of the store, so that a progress request visits no other.
+    /// The IDs of at least all watchers that are ahead of the store, so that a progress request
+    /// need not visit the others.
     private var aheadIDs: Set<Int64> = []
     var nextID: Int64 = 0
     var isPaused = false
     var isClosed: Bool = false
     var unsyncedCount = 0
-    /// Bytes published to the stream in the hub's turn of that number.
+    /// The bytes published to the stream, and the hub's turn in which they were counted.
     private var published = (turn: 0, bytes: 0)
 
     init(id: UInt64) { self.id = id }
@@ -99,7 +100,8 @@ final class WatchStream {
         ordered.removeLast()
     }
 
-    /// The result does not depend on the order of the set.
+    /// Returns whether any watcher is ahead of a revision. The result does not depend on the order
+    /// of the set.
     func hasWatcher(aheadOf revision: Int64) -> Bool {
         while let id = aheadIDs.first {
             if watchers[id]?.isAhead(of: revision) == true { return true }

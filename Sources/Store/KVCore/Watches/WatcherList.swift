@@ -1,11 +1,11 @@
 /// All watchers of a hub, with a cursor that visits each once while others are added and removed.
 ///
-/// The unvisited watchers come first, and the order depends only on the calls.
+/// The unvisited watchers come first, and the order is deterministic.
 struct WatcherList {
     private var watchers: [Watcher] = []
     private var unvisitedCount: Int = 0
 
-    /// The cursor does not visit the new watcher.
+    /// Adds a watcher, which the current pass of the cursor does not visit.
     mutating func add(_ watcher: Watcher) {
         watcher.listSlot = watchers.count
         watchers.append(watcher)
