@@ -1,18 +1,18 @@
 import ConfigDocuments
 import JSONCoding
 
-/// Why a value doesn't fit its rule, for whoever wrote the value.
+/// The reason that a value fails validation, for the client that wrote it.
 ///
 /// It may quote numbers and names from the value. Those may be secrets, so a member never logs it.
 public struct ValueFault: Error, Sendable, Hashable, CustomStringConvertible {
-    /// Where it is wrong.
+    /// The position of the error in the value.
     public let place: TextPlace
-    /// What is wrong there, and what to do if that isn't plain.
+    /// The cause of the error, and the remedy if that is not obvious.
     public let reason: String
-    /// Whether only the line of the place is known.
+    /// Whether only the line is known, and not the column.
     var isWholeLine: Bool = false
 
-    /// Place and reason on one line. A value that is wrong as a whole needs no place.
+    /// The position and reason on one line. An error that concerns the whole value has no position.
     public var description: String {
         if isWholeLine { return "line \(place.line): \(reason)" }
         return place == TextPlace(line: 1, column: 1) ? reason : "\(place): \(reason)"
@@ -26,19 +26,19 @@ extension ValueFault {
     }
 }
 
-/// Why a text is no rule, for whoever wrote the rule.
+/// The reason that a validation rule cannot be parsed, for the rule's author.
 public struct RuleFault: Error, Sendable, Hashable, CustomStringConvertible {
-    /// Where it is wrong.
+    /// The position of the error in the rule.
     public let place: TextPlace
-    /// What is wrong there, and what to do.
+    /// The cause of the error, and the remedy.
     public let reason: String
 
-    /// Place and reason on one line.
+    /// The position and reason on one line.
     public var description: String { "\(place): \(reason)" }
 }
 
-/// What is wrong behind so many bytes. It becomes a fault of a value or a rule where the whole text
-/// is known.
+/// An error at a byte offset. Code that has the whole text converts it to a `ValueFault` or
+/// `RuleFault` with a line and column.
 struct Mistake: Error {
     var reason: String
     var offset = 0

@@ -1,26 +1,27 @@
-/// What a rule and a check may take, so that no value and no schema can hold up whoever checks.
+/// The limits on validation rules and on validation, so that no value or schema can stall a member.
 ///
-/// Work is counted in steps, not in time: the same value fits the same rule on every machine.
+/// Work is measured in steps instead of time, so a value gets the same result on every machine.
 public enum RuleBounds {
-    /// Bytes of a rule, in either form.
+    /// The maximum size of a rule, in bytes.
     public static let ruleBytes = 256 << 10
-    /// Bytes of a value that has a rule. Reading it takes time that grows with them.
+    /// The maximum size of a validated value, in bytes. Parsing time grows with the size.
     public static let valueBytes = 4 << 20
-    /// Objects and arrays that may stand in each other, in values and in schemas.
+    /// The maximum nesting of objects and arrays, in values and in schemas.
     public static let valueDepth = 100
-    /// Schemas that may be open at once while a value is checked. Each takes a piece of the stack.
+    /// The maximum nesting of schemas during validation. Each level uses stack space.
     public static let openSchemas = 400
-    /// Steps that one check may take. A step is a member, an element, a keyword, or a few dozen
-    /// instructions of a pattern.
+    /// The maximum number of steps in one validation. A step is a property, an element, a keyword,
+    /// or a few dozen instructions of a pattern.
     public static let steps = 1_000_000
-    /// Bytes of a value that is a number, a truth value, a duration or a URL.
+    /// The maximum size of a number, boolean, duration or URL, in bytes.
     public static let wordBytes = 8_192
-    /// Instructions of all patterns of a rule together, which say how much memory they take.
+    /// The maximum number of instructions across a rule's compiled patterns, which bounds their
+    /// memory.
     public static let patternInstructions = 100_000
-    /// Bytes of a YAML value with its aliases expanded.
+    /// The maximum size of a YAML value with its aliases expanded, in bytes.
     static let expandedBytes: Int = 3 * valueBytes
-    /// Distinct names in a schema that are no keywords.
+    /// The maximum number of distinct unknown keywords in a schema.
     static let unknownKeywords: Int = 500
-    /// Bytes of a base URI that other URIs are resolved against.
+    /// The maximum length of a base URI, in bytes.
     static let uriBytes: Int = 2_048
 }

@@ -1,13 +1,14 @@
 import JSONCoding
 
-/// The form in which people type a rule, and in which it is stored: a word, and behind a space what belongs to it.
+/// The text form of a rule, which users type and the store holds: a type name, optionally followed
+/// by a space and an argument.
 extension ValueRule {
     private static let words = [
         "json", "yaml", "integer", "number", "boolean", "duration", "url", "one-of", "pattern",
         "schema", "yaml-schema", "properties", "env",
     ]
 
-    /// Words of other tools.
+    /// Type names of other tools, each with the name to suggest instead.
     private static let otherWords = [
         "int": "integer", "long": "integer", "float": "number", "double": "number",
         "decimal": "number", "bool": "boolean", "enum": "one-of", "oneof": "one-of",
@@ -15,13 +16,13 @@ extension ValueRule {
         "jsonschema": "schema", "json-schema": "schema", "range": "integer", "dotenv": "env",
     ]
 
-    /// Precedes a rule that applies to one key.
+    /// The keyword that precedes a rule for a single key.
     private static let exactWord: String = "exact"
 
-    /// Reads a rule, such as `integer 1..10`, `one-of red,green` or `schema {"type": "object"}`.
+    /// Parses a rule, such as `integer 1..10`, `one-of red,green` or `schema {"type": "object"}`.
     public init(_ text: String) throws(RuleFault) { try self.init(Array(text.utf8)) }
 
-    /// The same from UTF-8.
+    /// Parses a rule from its UTF-8 bytes.
     public init(_ text: [UInt8]) throws(RuleFault) {
         do throws(Mistake) {
             self = try Self.read(text)
@@ -33,7 +34,7 @@ extension ValueRule {
     private static func read(_ text: [UInt8]) throws(Mistake) -> ValueRule {
         try checkSize(text)
         guard String(validating: text, as: UTF8.self) != nil else {
-            throw Mistake("the rule isn't UTF-8; save or type it as UTF-8")
+            throw Mistake("the rule is not valid UTF-8; convert it to UTF-8")
         }
         let first = text.drop(while: isSpace).prefix { !isSpace($0) }
         let isExact = first.elementsEqual(exactWord.utf8)
@@ -48,7 +49,7 @@ extension ValueRule {
 
     private static func read(_ text: [UInt8], from offset: Int) throws(Mistake) -> ValueRule {
         let start = text[offset...].firstIndex { !isSpace($0) } ?? text.count
-        // Its end is counted in the text's own bytes: what is no UTF-8 gets longer as a string.
+        // Find the end in the original bytes, because decoding invalid UTF-8 changes the length.
         var place = text[start...].firstIndex(where: isSpace) ?? text.count
         let word = String(decoding: text[start..<place], as: UTF8.self)
         while place < text.count, isSpace(text[place]) { place += 1 }
@@ -66,15 +67,15 @@ extension ValueRule {
         case "one-of": return ValueRule(kind: .choice(try choices(argument, in: text)))
         case "pattern":
             guard !argument.isEmpty else {
-                throw Mistake("an expression belongs behind it: pattern ^v[0-9]+$", at: place)
+                throw Mistake("expected a regular expression, as in pattern ^v[0-9]+$", at: place)
             }
-            // A file or an editor may have left a line break behind it.
+            // A file or an editor may have added a trailing newline.
             let end = argument.lastIndex { $0 != 0x0a && $0 != 0x0d } ?? place
             return try ValueRule(pattern: Array(argument[...end]), at: place)
         case "schema", "yaml-schema":
             guard !argument.isEmpty else {
                 throw Mistake(
-                    "a JSON Schema belongs behind it: \(word) {\"type\": \"object\"}", at: place)
+                    "expected a JSON Schema, as in \(word) {\"type\": \"object\"}", at: place)
             }
             let schema = try json(argument, in: text).naming { (node) throws(Mistake) in
                 try SchemaReader.read(node, in: text)
@@ -86,7 +87,8 @@ extension ValueRule {
 
     private static func checkSize(_ text: [UInt8]) throws(Mistake) {
         guard text.count <= RuleBounds.ruleBytes else {
-            throw Mistake("a rule has \(RuleBounds.ruleBytes) bytes at most, not \(text.count)")
+            throw Mistake(
+                "the rule has \(text.count) bytes; the maximum is \(RuleBounds.ruleBytes)")
         }
     }
 
@@ -97,25 +99,27 @@ extension ValueRule {
 
     private static func unknown(_ word: String, at offset: Int) -> Mistake {
         if let meant = otherWords[word.lowercased()] ?? Words.nearest(word, among: words) {
-            return Mistake("\(Words.quoted(word.utf8)) is no rule; write \(meant)", at: offset)
+            return Mistake(
+                "unknown rule type \(Words.quoted(word.utf8)); write \(meant)", at: offset)
         }
-        let what = word.isEmpty ? "the rule is empty" : "\(Words.quoted(word.utf8)) is no rule"
+        let what =
+            word.isEmpty ? "the rule is empty" : "unknown rule type \(Words.quoted(word.utf8))"
         return Mistake(
             "\(what); write \(words.dropLast().joined(separator: ", ")) or \(words[words.count - 1])",
             at: offset)
     }
 
-    /// A rule that is a word alone.
+    /// Checks that a rule type without an argument has none.
     private static func plain(
         _ kind: Kind, _ word: String, _ argument: ArraySlice<UInt8>
     ) throws(Mistake) -> Kind {
         guard argument.isEmpty else {
-            throw Mistake("nothing belongs behind \(word)", at: argument.startIndex)
+            throw Mistake("\(word) takes no argument", at: argument.startIndex)
         }
         return kind
     }
 
-    /// JSON that stands at the end of a text; its places are those in the whole text.
+    /// Parses the JSON at the end of a rule, keeping its positions relative to the whole rule.
     private static func json(
         _ argument: ArraySlice<UInt8>, in text: [UInt8]
     ) throws(Mistake) -> JSONNode {
@@ -125,7 +129,7 @@ extension ValueRule {
 
     // MARK: - Arguments
 
-    /// `1..10`, `1..` or `..10`; nothing for any number.
+    /// Parses `1..10`, `1..` or `..10`. An empty argument allows any number.
     private static func bounds(
         _ argument: ArraySlice<UInt8>, isWhole: Bool
     ) throws(Mistake) -> NumberBounds {
@@ -134,7 +138,7 @@ extension ValueRule {
         let ends = text.split(separator: "..", maxSplits: 1, omittingEmptySubsequences: false)
         guard ends.count == 2, ends != ["", ""] else {
             throw Mistake(
-                "the bounds are written like 1..10, 1.. or ..10", at: argument.startIndex)
+                "expected a range such as 1..10, 1.. or ..10", at: argument.startIndex)
         }
         func bound(_ text: Substring, at offset: Int) throws(Mistake) -> NumberBounds.Bound? {
             guard !text.isEmpty else { return nil }
@@ -153,8 +157,8 @@ extension ValueRule {
         guard let bound = NumberBounds.Bound(text), !isWhole || Int64(text) != nil else {
             throw Mistake(
                 isWhole
-                    ? "a bound is a whole number of 64 bits, such as 10 or -3"
-                    : "a bound is a number such as 10, -0.5 or 1e6", at: offset)
+                    ? "a bound must be a 64-bit integer, such as 10 or -3"
+                    : "a bound must be a number, such as 10, -0.5 or 1e6", at: offset)
         }
         return bound
     }
@@ -163,12 +167,12 @@ extension ValueRule {
         -> NumberBounds
     {
         if let least = bounds.least, let most = bounds.most, most.number < least.number {
-            throw Mistake("no number fits: the lower bound comes first", at: offset)
+            throw Mistake("the range is empty; put the lower bound first", at: offset)
         }
         return bounds
     }
 
-    /// `red,green`, or `["a,b", ""]` for values with commas or spaces around them.
+    /// Parses `red,green`, or `["a,b", ""]` for values with commas or surrounding spaces.
     private static func choices(
         _ argument: ArraySlice<UInt8>, in text: [UInt8]
     ) throws(Mistake) -> [String] {
@@ -179,8 +183,8 @@ extension ValueRule {
             let choice = String(decoding: piece, as: UTF8.self).trimming { $0.isWhitespace }
             guard !choice.isEmpty else {
                 throw Mistake(
-                    "a value is missing; write one-of red,green, or one-of [\"\", \"a,b\"] for an "
-                        + "empty one or one with a comma", at: piece.startIndex)
+                    "a value is missing; write one-of red,green, or one-of [\"\", \"a,b\"] if a "
+                        + "value is empty or contains a comma", at: piece.startIndex)
             }
             choices.append(choice)
         }
@@ -189,15 +193,15 @@ extension ValueRule {
 
     private static func choices(_ node: JSONNode) throws(Mistake) -> [String] {
         let elements = try node.elements()
-        guard !elements.isEmpty else { throw node.mistake("a string at least") }
+        guard !elements.isEmpty else { throw node.mistake("at least one string") }
         return try elements.map { (element) throws(Mistake) in
             String(decoding: try element.string(), as: UTF8.self)
         }
     }
 
-    // MARK: - Writing
+    // MARK: - Formatting
 
-    /// The form that `init(_:)` reads.
+    /// The rule's text, in the form that `init(_:)` parses.
     public var text: String { isExact ? "\(Self.exactWord) \(kindText)" : kindText }
 
     private var kindText: String {

@@ -1,12 +1,13 @@
 import RegularExpressions
 
-/// Counts what a check takes.
+/// The remaining step budget of a validation.
 struct Steps {
     private(set) var left: Int
 
     init(_ count: Int) { left = count }
 
-    /// There are none left. What comes of it depends on what was being done.
+    /// The budget is exhausted. The caller chooses the message for the operation that it was
+    /// running.
     struct AreOut: Error {}
 
     mutating func take(_ count: Int = 1) throws(AreOut) {
@@ -17,7 +18,7 @@ struct Steps {
         left -= count
     }
 
-    /// Whether an expression fits anywhere in a text.
+    /// Returns whether a pattern matches anywhere in a string.
     mutating func match(_ pattern: Pattern, _ text: [UInt8]) throws(AreOut) -> Bool {
         do throws(RegexFault) {
             return try pattern.expression.matches(text, stepsLeft: &left)
@@ -26,7 +27,7 @@ struct Steps {
         }
     }
 
-    /// Whether a text is an expression.
+    /// Returns whether a string is a valid regular expression.
     mutating func isExpression(_ text: [UInt8], syntax: RegularExpression.Syntax) throws(AreOut)
         -> Bool
     {
@@ -40,13 +41,13 @@ struct Steps {
     }
 }
 
-/// A regular expression with its text.
+/// A compiled regular expression with its source text.
 struct Pattern: Sendable {
     let text: String
     fileprivate let expression: RegularExpression
 
-    /// Reads an expression that stands behind so many bytes. All patterns of a rule share the
-    /// instructions.
+    /// Compiles an expression that is at `offset` in the rule. All patterns of a rule share the
+    /// instruction budget.
     init(
         _ text: [UInt8], syntax: RegularExpression.Syntax = .re2, at offset: Int,
         instructionsLeft: inout Int
@@ -61,8 +62,8 @@ struct Pattern: Sendable {
         instructionsLeft -= expression.instructionCount
         guard instructionsLeft >= 0 else {
             throw Mistake(
-                "the patterns up to here take more than \(RuleBounds.patternInstructions) "
-                    + "instructions; make them shorter, or count to less in their repetitions",
+                "the patterns compile to more than \(RuleBounds.patternInstructions) "
+                    + "instructions; shorten them, or use smaller repetition counts",
                 at: offset)
         }
     }

@@ -1,14 +1,14 @@
-/// A place in a text, for whoever wrote it.
+/// A position in a value or a rule, for error messages.
 public struct TextPlace: Sendable, Hashable, CustomStringConvertible {
-    /// Counted from one.
+    /// The line number, starting at 1.
     public let line: Int
-    /// In characters, counted from one.
+    /// The column in characters, starting at 1.
     public let column: Int
-    /// The members and places that lead there in JSON, such as `ports[0].name`. Empty for the whole
-    /// value, and for texts that aren't JSON.
+    /// The JSON path of the position, such as `ports[0].name`. It is empty for the whole value, and
+    /// for text that is not JSON.
     public let path: String
 
-    /// The place behind so many bytes.
+    /// Creates the position of a byte offset in a text.
     init(_ offset: Int, in text: some Collection<UInt8>, path: String = "") {
         let before = text.prefix(offset)
         var (line, column) = (1, 1)

@@ -1,20 +1,20 @@
-//  ValueRules: whether a value may be written under a key.
+// Validation rules, which decide whether a value may be written under a key.
 //
-//  What it promises
-//  - A value is accepted or refused with the place and the reason, in words for whoever wrote it.
-//  - A rule that can't be kept to the letter isn't made: keywords of JSON Schema that would change
-//    what is accepted, and aren't known, are refused by name.
-//  - A check ends, whatever the rule and the value are: `RuleBounds` has what it may take. It
-//    counts steps and no time, so all members of a cluster come to the same result.
-//  - No I/O, no clock.
+// Guarantees
+// - A rejected value comes with the position and the reason, worded for the value's author.
+// - A rule that cannot be enforced exactly is rejected: the error names any unsupported JSON Schema
+//   keyword that would affect which values are accepted.
+// - Validation terminates for any rule and value, within the limits of `RuleBounds`. It counts
+//   steps instead of time, so all members of a cluster reach the same result.
+// - The module uses no I/O and no clock.
 //
-//  What it doesn't do
-//  - A schema refers to places in itself only.
+// Limitations
+// - A schema can refer only to its own subschemas.
 
 import ConfigDocuments
 import JSONCoding
 
-/// What values under some keys have to be.
+/// A constraint on the values of one key, or of all keys with a prefix.
 public struct ValueRule: Sendable {
     enum Kind: Sendable {
         case json, yaml, boolean, duration, url, properties, env
@@ -27,10 +27,10 @@ public struct ValueRule: Sendable {
     }
 
     let kind: Kind
-    /// Whether it applies only to the key that equals its prefix.
+    /// Whether the rule applies only to the key that equals its prefix.
     public var isExact: Bool = false
 
-    /// Whether it needs cluster version 6. Members of earlier versions cannot read it.
+    /// Whether the rule needs cluster version 6. Members of earlier versions cannot read it.
     public var isExtended: Bool {
         switch kind {
         case .properties, .env, .yamlSchema: true
@@ -39,7 +39,7 @@ public struct ValueRule: Sendable {
         }
     }
 
-    /// What its schema contains to no effect, such as keywords that no draft defines.
+    /// Warnings about the parts of the rule's schema that have no effect, such as unknown keywords.
     public var warnings: [String] {
         switch kind {
         case .schema(let schema), .yamlSchema(let schema): schema.warnings
@@ -49,13 +49,13 @@ public struct ValueRule: Sendable {
         }
     }
 
-    /// What is wrong with a value; nil if it may be written.
+    /// Validates a value. Returns the reason for rejecting it, or nil if it is valid.
     public func check(_ value: [UInt8]) -> ValueFault? {
         do throws(Mistake) {
             guard value.count <= RuleBounds.valueBytes else {
                 throw Mistake(
-                    "a value with a rule has \(RuleBounds.valueBytes) bytes at most, not "
-                        + "\(value.count); make it shorter")
+                    "the value has \(value.count) bytes; the maximum for a validated value is "
+                        + "\(RuleBounds.valueBytes)")
             }
             switch kind {
             case .json: _ = try JSONNode.read(value)
@@ -94,7 +94,7 @@ public struct ValueRule: Sendable {
 }
 
 extension ValueRule: Equatable {
-    /// Whether they are written the same way.
+    /// Returns whether both rules have the same text.
     public static func == (left: ValueRule, right: ValueRule) -> Bool {
         left.text == right.text
     }

@@ -3,13 +3,13 @@ import TestSupport
 import Testing
 import ValueRules
 
-@Suite("No rule and no value can hold up a check")
+@Suite("Validation limits")
 struct BoundTests {
     private func repeated(_ text: String, _ count: Int) -> String {
         String(repeating: text, count: count)
     }
 
-    /// Runs with the small stack that threads other than the first one may have.
+    /// Runs `work` on a thread with a small stack, as secondary threads may have.
     private func onSmallStack(_ work: @escaping @Sendable () -> Void) {
         let thread = Thread(block: work)
         thread.stackSize = 2 << 20
@@ -17,7 +17,7 @@ struct BoundTests {
         while !thread.isFinished { usleep(1_000) }
     }
 
-    /// Schemas for which a value takes as many steps as there are ways through it.
+    /// A schema whose validation time doubles with each of its 40 levels.
     private static var doubling: String {
         let definitions = (0..<40).map {
             let next = "{\"$ref\": \"#/$defs/a\($0 + 1)\"}"
@@ -28,7 +28,7 @@ struct BoundTests {
             + definitions.joined(separator: ", ") + "}}"
     }
 
-    @Test("checks that would take forever stop")
+    @Test("validation stops at the step limit or the size limit")
     func steps() throws {
         let text = repeated("a", 300_000)
         for (rule, value) in [
@@ -40,12 +40,13 @@ struct BoundTests {
         ] {
             let fault = try #require(try ValueRule(rule).check(Array(value.utf8)))
             #expect(
-                fault.reason.contains("steps") || fault.reason.contains("bytes at most"), "\(fault)"
+                fault.reason.contains("steps")
+                    || fault.reason.contains("maximum for a validated value"), "\(fault)"
             )
         }
     }
 
-    @Test("depth ends in a reason, and fits a small stack")
+    @Test("excessive nesting is rejected with a reason, without overflowing a small stack")
     func depth() throws {
         let deep = 100_000
         let tree =
@@ -62,7 +63,7 @@ struct BoundTests {
             ("schema \(tree)", repeated("[", 101) + repeated("]", 101), "100 deep"),
             (
                 "schema {\"$ref\": \"#/$defs/a0\", \"$defs\": {\(chain), \"a500\": true}}", "1",
-                "400 schemas"
+                "400 nested schemas"
             ),
         ]
         onSmallStack {
@@ -75,10 +76,10 @@ struct BoundTests {
         }
     }
 
-    @Test("rules have bounds, too")
+    @Test("rules that exceed the size, nesting or instruction limit are rejected")
     func rules() {
         for (rule, words) in [
-            ("one-of \(repeated("a", RuleBounds.ruleBytes))", "bytes at most"),
+            ("one-of \(repeated("a", RuleBounds.ruleBytes))", "bytes; the maximum is"),
             ("schema \(repeated("{\"not\":", 101))", "100 deep"),
             (
                 "schema {\"allOf\": [\(repeated("{\"pattern\": \"a{1000}\"},", 200)) true]}",
@@ -87,7 +88,7 @@ struct BoundTests {
         ] {
             do throws(RuleFault) {
                 _ = try ValueRule(rule)
-                Issue.record("it was read: \(rule.prefix(100))")
+                Issue.record("the rule was accepted: \(rule.prefix(100))")
             } catch {
                 #expect(error.description.contains(words))
             }
@@ -95,7 +96,7 @@ struct BoundTests {
     }
 }
 
-@Suite("Any rule and any value have an outcome")
+@Suite("Validation of random rules and values")
 struct FuzzTests {
     private static let pieces = [
         "{", "}", "[", "]", "\"", ":", ",", " ", "\n", "\t", "1", "-", "0.5", "1e9", "true", "null",
@@ -130,7 +131,9 @@ struct FuzzTests {
         return "{\(members.joined(separator: ", "))}"
     }
 
-    @Test("bytes", arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(
+        "random bytes are accepted or rejected with a position, as values and as rules",
+        arguments: 1...3 as ClosedRange<UInt64>)
     func bytes(seed: UInt64) throws {
         var random = Seeded(seed: seed)
         let texts = [
@@ -160,7 +163,9 @@ struct FuzzTests {
         }
     }
 
-    @Test("schemas", arguments: 1...3 as ClosedRange<UInt64>)
+    @Test(
+        "random schemas validate random values without crashing",
+        arguments: 1...3 as ClosedRange<UInt64>)
     func schemas(seed: UInt64) throws {
         var random = Seeded(seed: seed)
         var (madeCount, fitCount, faultCount) = (0, 0, 0)

@@ -1,7 +1,7 @@
 import Testing
 import ValueRules
 
-@Suite("The rules of cluster version 6")
+@Suite("Validation rules of cluster version 6")
 struct DocumentRuleTests {
     private static let draft7: String = #""$schema": "http://json-schema.org/draft-07/schema#""#
 
@@ -10,7 +10,7 @@ struct DocumentRuleTests {
     }
 
     @Test(
-        "whatever older members cannot read needs the new cluster version",
+        "rules that older members cannot read need cluster version 6",
         arguments: [
             "env", "properties", "yaml-schema {}", "exact json", "exact schema {}",
             "schema {\(draft7)}", #"schema {"unevaluatedItems": true}"#,
@@ -25,7 +25,7 @@ struct DocumentRuleTests {
         #expect(rule.isExtended && rule.text == text)
     }
 
-    @Test("the rules of released members need no new version, and keep their verdicts")
+    @Test("rules of earlier releases need no new cluster version, and give the same results")
     func released() throws {
         let schema = ##"schema {"$id": "a", "format": "regex", "items": {"$ref": "a#"}, "x-a": 1}"##
         for text in ["json", "yaml", "integer 1..2", "pattern a", schema] {
@@ -36,7 +36,7 @@ struct DocumentRuleTests {
         #expect(throws: RuleFault.self) { try ValueRule("pattern (?=a)") }
     }
 
-    @Test("an exact rule leaves other keys to shorter prefixes")
+    @Test("an exact rule applies only to its key, and other keys use a shorter prefix's rule")
     func exact() throws {
         let texts = ["c/": "json", "c/port": "exact integer", "c/ports": "exact url"]
         let rules = RuleSet(try texts.map { (Array($0.key.utf8), try ValueRule($0.value)) })
@@ -47,7 +47,7 @@ struct DocumentRuleTests {
             ])
     }
 
-    @Test("what has no effect is reported")
+    @Test("keywords and formats without effect produce warnings")
     func warnings() throws {
         let rule = try ValueRule(
             ##"schema {\##(Self.draft7), "hint": 1, "format": "port", "items": {"$ref": "#", "type": "null"}}"##
@@ -78,16 +78,16 @@ struct DocumentRuleTests {
         + #"{"ports": {"items": {"maximum": 9}}}}"#
 
     @Test(
-        "a rejection names the line",
+        "a rejected document's error names the line",
         arguments: [
             (
                 ports, "\u{feff}# é\r\nports:\r\n  - 1\r\n  - 10\r\n",
                 "ports[1] (line 4, column 5): 10 is"
             ),
-            (ports, "ports: []\n---\nprots:\n  - 1\n", "prots (line 3, column 1): no member"),
+            (ports, "ports: []\n---\nprots:\n  - 1\n", "prots (line 3, column 1): this property"),
             (ports, "ports: []\nports: []", "line 2: a key appears twice"),
-            (ports, "\nports: [.inf]", "line 2: JSON Schema has no such number"),
-            (ports, "ports: [", "line 1: "), (ports, "# empty", "an object belongs here, not null"),
+            (ports, "\nports: [.inf]", "line 2: JSON Schema cannot represent this number"),
+            (ports, "ports: [", "line 1: "), (ports, "# empty", "expected an object, found null"),
             ("properties", "a=1\nb=\\u12", "line 2: \\u needs four"),
             ("properties", "a=1\n\na 2", "line 3: this name is already set in line 1"),
             ("env", "A", "line 1: expected NAME=value"),
@@ -108,7 +108,7 @@ struct DocumentRuleTests {
         #expect(try fault(rule, #""a""#) != nil)
     }
 
-    @Test("lookaround is bounded by the steps")
+    @Test("lookaround in a pattern is subject to the step limit")
     func lookaround() throws {
         let value = "\"" + String(repeating: "a", count: 50_000) + "\""
         #expect(try fault(#"schema {"pattern": "(?=(?=a*b)a)"}"#, value)?.contains("steps") == true)

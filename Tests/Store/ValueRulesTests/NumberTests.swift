@@ -4,13 +4,13 @@ import Testing
 
 @testable import ValueRules
 
-@Suite("Numbers are exact")
+@Suite("Exact numbers")
 struct NumberTests {
     private func number(_ text: String) throws -> ExactNumber {
         try #require(ExactNumber(Array(text.utf8)[...]), "\(text)")
     }
 
-    @Test("their order, whatever they are written like")
+    @Test("numbers are ordered by value, regardless of notation")
     func order() throws {
         let texts = [
             "-1e400", "-9223372036854775809", "-1000000000000000000", "-10", "-1.5", "-1", "-1e-9",
@@ -27,7 +27,7 @@ struct NumberTests {
         }
     }
 
-    @Test("one number has one form")
+    @Test("equal numbers in different notations are equal and have the same hash")
     func equality() throws {
         for (one, other) in [
             ("1", "1.0"), ("100", "1e2"), ("0", "-0"), ("0", "0.00e7"), ("0.5", "5e-1"),
@@ -39,7 +39,7 @@ struct NumberTests {
         }
     }
 
-    @Test("multiples")
+    @Test("multipleOf is exact, and undefined for a zero or overlong divisor")
     func multiples() throws {
         for (text, divisor, isMultiple) in [
             ("19.99", "0.01", true), ("19.995", "0.01", false), ("1e300", "7", false),
@@ -55,7 +55,7 @@ struct NumberTests {
         }
     }
 
-    @Test("what is a number is the same for whoever looks and whoever reads")
+    @Test("the number syntax check agrees with the parser")
     func grammar() {
         var random = Seeded(seed: 1)
         let letters = Array("0012-+.eE".utf8)

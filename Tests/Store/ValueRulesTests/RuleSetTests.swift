@@ -2,13 +2,13 @@ import TestSupport
 import Testing
 import ValueRules
 
-@Suite("The longest prefix counts")
+@Suite("Rule lookup by longest prefix")
 struct RuleSetTests {
     private func rules(_ texts: [String: String]) throws -> RuleSet {
         RuleSet(try texts.map { (prefix: Array($0.key.utf8), rule: try ValueRule($0.value)) })
     }
 
-    @Test("a part of a tree has a rule of its own")
+    @Test("the rule with the longest matching prefix applies")
     func prefixes() throws {
         let rules = try rules([
             "/app/": "json", "/app/port": "integer", "/app/port/x": "yaml", "/b": "url",
@@ -25,7 +25,7 @@ struct RuleSetTests {
         #expect(rules.check(Array("x".utf8), for: "/other".utf8) == nil)
     }
 
-    @Test("rules come and go, and copies keep theirs")
+    @Test("rules can be set and removed without affecting a copy of the set")
     func changes() throws {
         var rules = RuleSet()
         #expect(rules.isEmpty && rules.entry(for: [1]) == nil)
@@ -42,7 +42,7 @@ struct RuleSetTests {
         #expect(copy.entry(for: [1, 2])?.value.text == "yaml")
     }
 
-    @Test("it finds what looking at every prefix finds", arguments: 1...5 as ClosedRange<UInt64>)
+    @Test("lookup agrees with a scan of all prefixes", arguments: 1...5 as ClosedRange<UInt64>)
     func random(seed: UInt64) throws {
         var random = Seeded(seed: seed)
         let rule = try ValueRule("json")

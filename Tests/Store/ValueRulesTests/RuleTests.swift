@@ -1,10 +1,10 @@
 import Testing
 import ValueRules
 
-@Suite("Rules as people type them")
+@Suite("Validation rule types and their syntax")
 struct RuleTests {
     static let values: [(rule: String, fitting: [String], others: [(String, String)])] = [
-        // A rule, what fits, and what doesn't with words of the reason.
+        // Each case has a rule, valid values, and invalid values with a fragment of the error.
         (
             "json", ["{}", " [1, \"a\"]\n", "null", "1e3"],
             [
@@ -20,49 +20,49 @@ struct RuleTests {
             ],
             [
                 ("a: 1\n\tb: 2", "tab"), ("a: b: c", "quotes"),
-                ("a: 1\na: 2", "line 2, column 1: the key \"a\" is in this map already"),
-                ("a: *x", "write &x before it"), ("&x [*x]", "&x"),
+                ("a: 1\na: 2", "line 2, column 1: duplicate key \"a\" in this mapping"),
+                ("a: *x", "define &x before it"), ("&x [*x]", "&x"),
                 ("[1", "a comma or a bracket is missing"),
                 ("a: 1\n- b", "line 2"), ("\"a", "quotation mark"), ("--- &x 1\n--- *x", "&x"),
-                ("a: \u{1}", "isn't YAML"),
+                ("a: \u{1}", "invalid YAML"),
             ]
         ),
         (
             "integer", ["0", "-3", "9223372036854775807", "-9223372036854775808"],
             [
-                ("", "empty"), ("1.5", "column 2: a whole number has digits only"),
+                ("", "empty"), ("1.5", "column 2: expected an integer with digits only"),
                 ("1e3", "digits only"), ("+1", "digits only"), ("-", "digits only"),
-                ("--1", "digits only"), ("010", "without zeros"),
-                ("9223372036854775808", "64 bits"), ("5\n", "a line break stands behind"),
-                (" 5", "a space stands before"), ("5 ", "a space stands behind"),
+                ("--1", "digits only"), ("010", "leading zeros"),
+                ("9223372036854775808", "64-bit integer"), ("5\n", "a trailing newline"),
+                (" 5", "leading whitespace"), ("5 ", "trailing whitespace"),
                 ("٣", "digits only"),
             ]
         ),
         (
             "integer 1..10", ["1", "10"],
             [
-                ("0", "0 is less than the least allowed, 1"),
-                ("11", "11 is more than the most allowed, 10"),
+                ("0", "0 is less than the minimum, 1"),
+                ("11", "11 is greater than the maximum, 10"),
             ]
         ),
-        ("integer 5..", ["5", "99"], [("4", "least allowed, 5")]),
-        ("integer ..-5", ["-5"], [("-4", "most allowed, -5")]),
+        ("integer 5..", ["5", "99"], [("4", "minimum, 5")]),
+        ("integer ..-5", ["-5"], [("-4", "maximum, -5")]),
         (
             "number", ["1", "-0.5", "1e6", "0.10"],
             [
-                (".5", "like 10, -0.5 or 1e6"), ("1e999", "too large"), ("NaN", "like 10"),
+                (".5", "such as 10, -0.5 or 1e6"), ("1e999", "too large"), ("NaN", "such as 10"),
                 ("1,5", "column 2"), ("0x10", "column 2"),
             ]
         ),
         (
             "number 0..0.3", ["0", "0.3", "3e-1", "0.300"],
-            [("0.30000000000000000001", "0.3"), ("-1e-9", "least allowed, 0")]
+            [("0.30000000000000000001", "0.3"), ("-1e-9", "minimum, 0")]
         ),
         (
             "boolean", ["true", "false"],
             [
                 ("True", "write true"), ("no", "write false"), ("1", "write true"),
-                ("x", "only true and false"), ("true\n", "line break"),
+                ("x", "expected true or false"), ("true\n", "trailing newline"),
             ]
         ),
         (
@@ -82,32 +82,35 @@ struct RuleTests {
             [
                 ("example.com", "https://"), ("localhost:80", "https://"), ("http:/a", "https://"),
                 ("http://", "no host"), ("https:///a", "no host"),
-                ("http://a b", "column 9: a space is written %20"), ("http://a:99999", "port"),
+                ("http://a b", "column 9: a space must be encoded as %20"),
+                ("http://a:99999", "port"),
                 ("http://a:b/", "port"), ("http://[::1", "IPv6"), ("http://a/%z", "hexadecimal"),
                 ("http://é", "xn--"), ("http://a/[b]", "%5B"), ("http://a@b@c", "%40"),
-                ("http://a/#b#c", "%23"), ("http://a\n", "line break"),
+                ("http://a/#b#c", "%23"), ("http://a\n", "trailing newline"),
                 ("redis://:6379", "no host"),
             ]
         ),
         (
             "one-of red,green", ["red", "green"],
             [
-                ("blue", "none of those allowed: red or green"), ("Red", "none of those"),
-                ("", "none of those"), ("red\n", "line break"),
+                ("blue", "not one of the allowed values: red or green"),
+                ("Red", "not one of the allowed"),
+                ("", "not one of the allowed"), ("red\n", "trailing newline"),
             ]
         ),
-        (#"one-of ["a,b", "", " c"]"#, ["a,b", "", " c"], [("a", "a,b, nothing at all or  c")]),
-        ("one-of é", ["é"], [("e\u{301}", "none of those")]),
+        (#"one-of ["a,b", "", " c"]"#, ["a,b", "", " c"], [("a", "a,b, the empty string or  c")]),
+        ("one-of é", ["é"], [("e\u{301}", "not one of the allowed")]),
         (
             "pattern ^v[0-9]+$", ["v1"],
-            [("1", "doesn't fit the pattern ^v[0-9]+$"), ("v1\n", "line break")]
+            [("1", "does not match the pattern ^v[0-9]+$"), ("v1\n", "trailing newline")]
         ),
         ("pattern a b", ["xa bx"], [("ab", "pattern a b")]),
-        ("schema {\"type\": \"integer\"}", ["1"], [("\"1\"", "a whole number belongs here")]),
+        ("schema {\"type\": \"integer\"}", ["1"], [("\"1\"", "expected an integer")]),
         ("schema true", ["1"], [("{", "line 1, column 2")]),
     ]
 
-    @Test("each accepts what it says, and tells what is wrong with the rest", arguments: values)
+    @Test(
+        "each rule type accepts valid values and explains why it rejects others", arguments: values)
     func check(text: String, fitting: [String], others: [(String, String)]) throws {
         let rule = try ValueRule(text)
         for value in fitting {
@@ -118,37 +121,38 @@ struct RuleTests {
             let fault = try #require(rule.check(Array(value.utf8)), "\(text): \(value)")
             #expect(fault.description.contains(words), "\(text): \(value)")
         }
-        // What is stored comes back as the same rule, also if a line break got behind it.
+        // The stored text parses to the same rule, even with a trailing newline.
         #expect(try ValueRule(rule.text) == rule && ValueRule(rule.text + "\n") == rule)
     }
 
     static let wrongRules: [(text: String, words: String)] = [
-        ("", "the rule is empty; write json, yaml"), ("int", "\"int\" is no rule; write integer"),
+        ("", "the rule is empty; write json, yaml"),
+        ("int", "unknown rule type \"int\"; write integer"),
         ("jsn", "write json"), ("enum a,b", "write one-of"), ("qqqqqqqq", "json, yaml, integer"),
-        ("json {}", "line 1, column 6: nothing belongs behind json"),
-        ("integer 5", "column 9: the bounds are written like 1..10"),
-        ("integer ..", "like 1..10"), ("integer 10..1", "the lower bound comes first"),
-        ("integer 1..x", "column 12: a bound is a whole number"),
-        ("integer 1..1.5", "whole number"),
-        ("number a..", "a bound is a number such as"), ("one-of", "a value is missing"),
-        ("one-of a,,b", "column 10: a value is missing"), ("one-of []", "a string at least"),
-        ("one-of [1]", "column 9: a string belongs here"),
-        ("pattern", "an expression belongs behind it"),
-        ("pattern a)", "a ) has no ("), ("schema", "a JSON Schema belongs behind it"),
-        ("schema\n{\"type\":\n \"x\"}", "type (line 3, column 2): a type is"),
+        ("json {}", "line 1, column 6: json takes no argument"),
+        ("integer 5", "column 9: expected a range such as 1..10"),
+        ("integer ..", "such as 1..10"), ("integer 10..1", "put the lower bound first"),
+        ("integer 1..x", "column 12: a bound must be a 64-bit integer"),
+        ("integer 1..1.5", "64-bit integer"),
+        ("number a..", "a bound must be a number, such as"), ("one-of", "a value is missing"),
+        ("one-of a,,b", "column 10: a value is missing"), ("one-of []", "at least one string"),
+        ("one-of [1]", "column 9: expected a string"),
+        ("pattern", "expected a regular expression"),
+        ("pattern a)", "a ) has no ("), ("schema", "expected a JSON Schema"),
+        ("schema\n{\"type\":\n \"x\"}", "type (line 3, column 2): the type must be"),
     ]
 
-    @Test("what is no rule has the place and what to do", arguments: wrongRules)
+    @Test("an invalid rule's error has the position and the remedy", arguments: wrongRules)
     func slips(text: String, words: String) {
         do throws(RuleFault) {
             _ = try ValueRule(text)
-            Issue.record("it was read: \(text)")
+            Issue.record("the rule was accepted: \(text)")
         } catch {
             #expect(error.description.contains(words))
         }
     }
 
-    @Test("space at the ends of a pattern isn't lost")
+    @Test("escaped whitespace at the ends of a pattern is preserved")
     func spaces() throws {
         let rule = try ValueRule(#"pattern \x{20}a\x{a}"#)
         for rule in [rule, try ValueRule(rule.text)] {

@@ -2,14 +2,16 @@ import Foundation
 import Testing
 import ValueRules
 
-@Suite("Schemas accept what the package jsonschema accepts")
+@Suite("JSON Schema validation")
 struct SchemaTests {
     private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Cases")
     static let files = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
 
-    /// `Reference/outcomes.py` tells how the files are written.
-    @Test("the same values", arguments: files.sorted())
+    /// `Reference/outcomes.py` describes the format of the case files.
+    @Test(
+        "schemas accept the same values as the Python package jsonschema", arguments: files.sorted()
+    )
     func reference(file: String) throws {
         let text = try String(contentsOf: Self.folder.appending(path: file), encoding: .utf8)
         var rule: ValueRule?
@@ -31,61 +33,62 @@ struct SchemaTests {
         (
             #"{"properties": {"ports": {"items": {"properties": {"no": {"maximum": 9}}}}}}"#,
             "{\"ports\": [{},\n  {\"no\": 10}]}",
-            "ports[1].no (line 2, column 10): 10 is more than the most allowed, 9"
+            "ports[1].no (line 2, column 10): 10 is greater than the maximum, 9"
         ),
-        (#"{"type": "object"}"#, "[]", "an object belongs here, not an array"),
+        (#"{"type": "object"}"#, "[]", "expected an object, found an array"),
         (
             #"{"type": ["integer", "null"]}"#, "1.5",
-            "a whole number or null belongs here, not a number"
+            "expected an integer or null, found a number"
         ),
-        (#"{"required": ["a"]}"#, "{}", "the member \"a\" is missing"),
+        (#"{"required": ["a"]}"#, "{}", "the property \"a\" is missing"),
         (
             #"{"properties": {"port": {}}, "additionalProperties": false}"#, #"{"prot": 1}"#,
-            "prot (line 1, column 10): no member of this name may stand here; write \"port\""
+            "prot (line 1, column 10): this property is not allowed; write \"port\""
         ),
         (
             #"{"enum": ["red", "green", null, 3]}"#, #""blue""#,
-            #""red", "green", null or 3 belongs here"#
+            #"expected "red", "green", null or 3"#
         ),
         (
             #"{"oneOf": [{"required": ["a"]}, {"required": ["b"]}]}"#, "{}",
-            #"this fits none of 2 choices; the nearest says: the member "a" is missing"#
+            #"none of 2 alternatives matches; the closest: the property "a" is missing"#
         ),
-        (#"{"multipleOf": 0.5}"#, "0.7", "0.7 is no multiple of 0.5"),
-        (#"{"minLength": 2}"#, #""ä""#, "2 characters at least belong here, not 1"),
-        (#"{"maxItems": 1}"#, "[1, 2]", "1 element at most may stand here, not 2"),
-        (#"{"format": "date"}"#, #""soon""#, "a date such as 2024-12-31 belongs here"),
+        (#"{"multipleOf": 0.5}"#, "0.7", "0.7 is not a multiple of 0.5"),
+        (#"{"minLength": 2}"#, #""ä""#, "expected at least 2 characters, found 1"),
+        (#"{"maxItems": 1}"#, "[1, 2]", "expected at most 1 element, found 2"),
+        (#"{"minProperties": 2}"#, "{}", "expected at least 2 properties, found 0"),
+        (#"{"format": "date"}"#, #""soon""#, "expected a date such as 2024-12-31"),
         (
-            #"{"pattern": "^v"}"#, #""secret""#, "the string doesn't fit the pattern ^v"
+            #"{"pattern": "^v"}"#, #""secret""#, "the string does not match the pattern ^v"
         ),
         (
             #"{"uniqueItems": true}"#, "[1, 2, 1.0]",
-            "[2] (line 1, column 8): this is the same as element [0]; remove one of them"
+            "[2] (line 1, column 8): this element duplicates element [0]; remove one of them"
         ),
         (
             #"{"propertyNames": {"pattern": "^[a-z]+$"}}"#, #"{"a b.c": 1}"#,
-            #"["a b.c"] (line 1, column 11): the member's name: the string doesn't fit the "#
+            #"["a b.c"] (line 1, column 11): invalid property name: the string does not match the "#
                 + "pattern ^[a-z]+$"
         ),
-        // Of several choices, the one that was most likely meant speaks.
+        // If no alternative matches, the error is that of the most likely intended one.
         (
             #"{"anyOf": [{"type": "string"}, {"type": "null"}]}"#, "1",
-            "a string or null belongs here, not a number"
+            "expected a string or null, found a number"
         ),
         (
             #"{"anyOf": [{"type": "string"}, {"properties": {"port": {"type": "integer"}}}]}"#,
             #"{"port": "80"}"#,
-            "port (line 1, column 10): a whole number belongs here, not a string"
+            "port (line 1, column 10): expected an integer, found a string"
         ),
         (
             #"{"oneOf": [{"properties": {"kind": {"const": "a"}}}, "#
                 + #"{"properties": {"kind": {"const": "b"}, "port": {"type": "integer"}}}]}"#,
             #"{"kind": "b", "port": "80"}"#,
-            "port (line 1, column 23): a whole number belongs here, not a string"
+            "port (line 1, column 23): expected an integer, found a string"
         ),
         (
             #"{"oneOf": [{"minimum": 1}, {"maximum": 9}]}"#, "5",
-            "this fits 2 of the choices, and may fit one only (oneOf)"
+            "the value matches 2 alternatives, but must match only one (oneOf)"
         ),
         (
             #"{"properties": {"a": {}}}"#, "{\"a\": 1,\n \"a\": 2}",
@@ -93,7 +96,7 @@ struct SchemaTests {
         ),
     ]
 
-    @Test("a value's fault has the place and the reason", arguments: wrongValues)
+    @Test("an invalid value's error has the position and the reason", arguments: wrongValues)
     func faults(schema: String, value: String, words: String) throws {
         let fault = try ValueRule("schema \(schema)").check(Array(value.utf8))
         #expect(fault?.description == words)
@@ -102,7 +105,7 @@ struct SchemaTests {
     static let wrongSchemas: [(schema: String, words: String)] = [
         (
             #"{"requierd": ["a"]}"#,
-            #"requierd (line 1, column 21): "requierd" is no keyword; write required"#
+            #"requierd (line 1, column 21): "requierd" is not a keyword; write required"#
         ),
         (#"{"dependencies": {}}"#, "draft 2020-12 has no dependencies; write dependentRequired"),
         (
@@ -115,51 +118,53 @@ struct SchemaTests {
         ),
         (
             #"{"$schema": "http://json-schema.org/draft-07/schema#", "nullable": true}"#,
-            "nullable isn't"
+            "nullable is not supported"
         ),
         (
             #"{"$schema": "http://json-schema.org/draft-07/schema#", "format": "idn-email"}"#,
-            "isn't known"
+            "is not supported"
         ),
-        (#"{"min": 1}"#, "min isn't known here; write minimum"),
-        (#"{"zzzzzzzzz": 1}"#, "remove it, or write x- before a note"),
-        (#"{"$ref": "other.json"}"#, "only places in this schema"),
-        (##"{"$ref": "#/$defs/a"}"##, "there is no schema at this place"),
-        (##"{"$ref": "#/title", "title": "a"}"##, "there is no schema at this place"),
-        (##"{"$ref": "#"}"##, "has no end"),
+        (#"{"min": 1}"#, "min is not supported; write minimum"),
+        (#"{"zzzzzzzzz": 1}"#, "remove it, or prefix it with x-"),
+        (#"{"$ref": "other.json"}"#, "must point into this schema"),
+        (##"{"$ref": "#/$defs/a"}"##, "does not point to a schema"),
+        (##"{"$ref": "#/title", "title": "a"}"##, "does not point to a schema"),
+        (##"{"$ref": "#"}"##, "infinite recursion"),
         (
             ##"{"properties": {"a": {"allOf": [{"not": {"$ref": "#/properties/a"}}]}}}"##,
-            "has no end"
+            "infinite recursion"
         ),
         (
             ##"{"$defs": {"a": {"$ref": "#/$defs/b"}, "b": {"anyOf": [{"$ref": "#/$defs/a"}]}}}"##,
-            "has no end"
+            "infinite recursion"
         ),
         (#"{"$schema": "http://json-schema.org/draft-03/schema#"}"#, "must name draft 4, 6, 7"),
         (#"{"items": [{}]}"#, "prefixItems"),
-        (#"{"type": "int"}"#, "a type is object, array"),
-        (#"{"type": 1}"#, "a string belongs here"),
-        (#"{"minLength": -1}"#, "a whole number from 0 on belongs here"),
-        (#"{"minimum": "1"}"#, "a number belongs here"),
-        (#"{"multipleOf": 0}"#, "a number above 0"),
-        (#"{"multipleOf": 1.0000000000000000001}"#, "18 digits at most"),
+        (#"{"type": "int"}"#, "the type must be object, array"),
+        (#"{"type": 1}"#, "expected a string"),
+        (#"{"minLength": -1}"#, "expected a non-negative integer"),
+        (#"{"minimum": "1"}"#, "expected a number"),
+        (#"{"multipleOf": 0}"#, "a positive number"),
+        (#"{"multipleOf": 1.0000000000000000001}"#, "at most 18 digits"),
         (#"{"pattern": "a("}"#, "the ( has no )"),
         (#"{"pattern": "(a)\\1"}"#, "what a group has matched"),
         (#"{"patternProperties": {"[": {}}}"#, "the [ has no ]"),
-        (#"{"format": "int32"}"#, "the format \"int32\" isn't known here"),
-        (#"{"then": {}}"#, "then does nothing without if"),
-        (#"{"minContains": 1}"#, "minContains does nothing without contains"),
-        (#"{"anyOf": []}"#, "a schema at least belongs here"),
-        (#"{"properties": {"a": 1}}"#, "a schema belongs here"),
-        ("[]", "a schema belongs here"),
+        (#"{"format": "int32"}"#, "the format \"int32\" is not supported"),
+        (#"{"then": {}}"#, "then has no effect without if"),
+        (#"{"minContains": 1}"#, "minContains has no effect without contains"),
+        (#"{"anyOf": []}"#, "expected at least one schema"),
+        (#"{"properties": {"a": 1}}"#, "expected a schema"),
+        ("[]", "expected a schema"),
         ("{", "line 1, column 9"),
     ]
 
-    @Test("a schema that can't be kept to the letter is refused by name", arguments: wrongSchemas)
+    @Test(
+        "a schema that cannot be enforced exactly is rejected with the cause",
+        arguments: wrongSchemas)
     func refusals(schema: String, words: String) {
         do throws(RuleFault) {
             _ = try ValueRule("schema \(schema)")
-            Issue.record("it was made: \(schema)")
+            Issue.record("the schema was accepted: \(schema)")
         } catch {
             #expect(error.description.contains(words))
         }

@@ -1,38 +1,38 @@
 import JSONCoding
 
-/// A JSON Schema, ready to check values. Schemas refer to each other by their place
-/// in a list, because they may refer to themselves.
+/// A compiled JSON Schema. Subschemas refer to each other by index, because references may be
+/// recursive.
 struct Schema: Sendable {
-    /// A place in `parts`.
+    /// The index of a subschema in `parts`.
     typealias Part = Int
 
-    /// As it was written.
+    /// The schema's source text.
     let text: [UInt8]
-    /// The schemas within the schema, each as its keywords; a value fits if it fits all of them.
-    /// The first one is the whole schema.
+    /// The subschemas, each a list of keywords that a value must all satisfy. The first is the
+    /// root.
     let parts: [[Keyword]]
     let draft: SchemaDraft
-    /// Whether it needs cluster version 6.
+    /// Whether the schema needs cluster version 6.
     let isExtended: Bool
-    /// Whether a check must track which members and elements were evaluated.
+    /// Whether validation must track which properties and elements were evaluated.
     let hasUnevaluated: Bool
-    /// What the schema contains to no effect.
+    /// Warnings about the parts of the schema that have no effect.
     let warnings: [String]
 
-    /// What a keyword, or a few that belong together, ask of a value.
+    /// The constraint of one keyword, or of a few related keywords.
     enum Keyword: Sendable {
         case itself(ValueKeyword)
         case inside(InnerKeyword)
         case together(Combination)
-        /// Applies to the members or elements that no other keyword has evaluated.
+        /// Applies to the properties or elements that no other keyword has evaluated.
         case unevaluated(ValueTypes, Part)
     }
 
-    /// What can be said without another schema.
+    /// An assertion on the value itself, which needs no subschema.
     indirect enum ValueKeyword: Sendable {
         case nothingFits
         case type(ValueTypes)
-        /// The choices in their order, and to find one.
+        /// The allowed values: in order for messages, and as a set for lookup.
         case choice([JSONNode], Set<JSONNode>)
         case number(NumberRange)
         case text(TextRange)
@@ -40,7 +40,7 @@ struct Schema: Sendable {
         case object(ObjectRange)
     }
 
-    /// What is asked of elements and members.
+    /// A keyword that applies subschemas to a value's elements or properties.
     indirect enum InnerKeyword: Sendable {
         case elements(first: [Part], others: Part?)
         case contains(Part, least: Int, most: Int?)
@@ -48,14 +48,14 @@ struct Schema: Sendable {
         case memberNames(Part)
     }
 
-    /// Schemas for the value itself.
+    /// A keyword that applies subschemas to the value itself.
     enum Combination: Sendable {
         case all([Part])
         case any([Part])
         case exactlyOne([Part])
         case not(Part)
         case condition(Part, then: Part?, otherwise: Part?)
-        /// Those that count if the value has a member.
+        /// Subschemas that apply if the value has the named property.
         case dependent([(name: [UInt8], part: Part)])
     }
 
@@ -83,7 +83,7 @@ struct Schema: Sendable {
         var least = 0
         var most: Int?
         var required: [[UInt8]] = []
-        /// Members that others bring along.
+        /// The properties that are required if the named property is present.
         var dependent: [(name: [UInt8], others: [[UInt8]])] = []
     }
 
@@ -94,7 +94,7 @@ struct Schema: Sendable {
     }
 }
 
-/// Types of JSON's values.
+/// A set of JSON value types.
 struct ValueTypes: OptionSet, Sendable {
     let rawValue: UInt8
 
@@ -106,10 +106,10 @@ struct ValueTypes: OptionSet, Sendable {
     static let array = ValueTypes(rawValue: 32)
     static let object = ValueTypes(rawValue: 64)
 
-    /// Each with its name in schemas, and with the words for it.
+    /// Each type with its name in schemas and its description in messages.
     static let all: [(type: ValueTypes, name: String, words: String)] = [
         (.object, "object", "an object"), (.array, "array", "an array"),
-        (.string, "string", "a string"), (.integer, "integer", "a whole number"),
+        (.string, "string", "a string"), (.integer, "integer", "an integer"),
         (.number, "number", "a number"), (.boolean, "boolean", "true or false"),
         (.null, "null", "null"),
     ]

@@ -1,8 +1,8 @@
 import JSONCoding
 
-/// Keywords that look at a value themselves or go into it.
+/// The keywords that test a value itself, or its elements and properties.
 extension SchemaCheck {
-    /// Bytes that count as a step where a whole value is looked at.
+    /// The number of bytes charged as one step when a keyword reads a whole value.
     private static let bytesPerStep = 16
 
     // MARK: - The value itself
@@ -11,14 +11,14 @@ extension SchemaCheck {
         _ value: JSONNode, itself keyword: Schema.ValueKeyword
     ) throws(Stop) -> Mismatch? {
         switch (keyword, value.content) {
-        case (.nothingFits, _): wrong(value, "nothing may stand here; remove it")
+        case (.nothingFits, _): wrong(value, "no value is allowed here; remove it")
         case (.type(let types), _): mismatch(value, types)
         case (.choice(let choices, let set), _): try mismatch(value, choices, set)
         case (.number(let range), .number(let text)): try mismatch(value, text, range)
         case (.text(let range), .string(let text)): try mismatch(value, text, range)
         case (.array(let range), .array(let elements)): try mismatch(value, elements, range)
         case (.object(let range), .object(let object)): try mismatch(value, object, range)
-        // Keywords for one type say nothing of values of others.
+        // A keyword for one type accepts all values of other types.
         case (.number, _), (.text, _), (.array, _), (.object, _): nil
         }
     }
@@ -38,7 +38,7 @@ extension SchemaCheck {
         guard !types.contains(found) else { return nil }
         var mismatch = wrong(
             value, hint: .otherType,
-            "\(Words.list(types.words)) belongs here, not \(found.words.joined())")
+            "expected \(Words.list(types.words)), found \(found.words.joined())")
         mismatch.types = types
         return mismatch
     }
@@ -56,7 +56,7 @@ extension SchemaCheck {
         guard !set.contains(value) else { return nil }
         return wrong(
             value, hint: .otherConstant,
-            "\(Words.list(choices.map(Self.words))) belongs here")
+            "expected \(Words.list(choices.map(Self.words)))")
     }
 
     private static func words(for choice: JSONNode) -> String {
@@ -65,8 +65,8 @@ extension SchemaCheck {
         case .bool(let value): "\(value)"
         case .number(let text): Words.start(of: text)
         case .string(let text): Words.quoted(text)
-        case .array: "a certain array"
-        case .object: "a certain object"
+        case .array: "a specific array"
+        case .object: "a specific object"
         }
     }
 
@@ -74,24 +74,26 @@ extension SchemaCheck {
         _ value: JSONNode, _ text: ArraySlice<UInt8>, _ range: Schema.NumberRange
     ) throws(Stop) -> Mismatch? {
         try spend(text.count / Self.bytesPerStep)
-        guard let number = ExactNumber(text) else { preconditionFailure("numbers were read") }
+        guard let number = ExactNumber(text) else {
+            preconditionFailure("a parsed number is malformed")
+        }
         func wrong(_ what: String, _ bound: NumberBounds.Bound) -> Mismatch {
             self.wrong(value, "\(Words.start(of: text)) is \(what) \(bound.text)")
         }
         if let least = range.bounds.least, number < least.number {
-            return wrong("less than the least allowed,", least)
+            return wrong("less than the minimum,", least)
         }
         if let most = range.bounds.most, most.number < number {
-            return wrong("more than the most allowed,", most)
+            return wrong("greater than the maximum,", most)
         }
         if let above = range.above, !(above.number < number) {
-            return wrong("not above", above)
+            return wrong("not greater than", above)
         }
         if let below = range.below, !(number < below.number) {
-            return wrong("not below", below)
+            return wrong("not less than", below)
         }
         if let divisor = range.multipleOf, number.isMultiple(of: divisor.number) != true {
-            return wrong("no multiple of", divisor)
+            return wrong("not a multiple of", divisor)
         }
         return nil
     }
@@ -108,12 +110,13 @@ extension SchemaCheck {
         }
         if let pattern = range.pattern, !(try fits(pattern, text)) {
             return wrong(
-                value, "the string doesn't fit the pattern \(Words.start(of: pattern.text.utf8))")
+                value, "the string does not match the pattern \(Words.start(of: pattern.text.utf8))"
+            )
         }
         guard let format = range.format else { return nil }
         var fits = format.fits(text)
         if case .regex = format { fits = try isExpression(text) }
-        return fits ? nil : wrong(value, "\(format.example) belongs here")
+        return fits ? nil : wrong(value, "expected \(format.example)")
     }
 
     private func mismatch(
@@ -121,10 +124,10 @@ extension SchemaCheck {
     ) -> Mismatch? {
         if count < least {
             return wrong(
-                value, "\(Words.count(least, noun)) at least belong here, not \(count)")
+                value, "expected at least \(Words.count(least, noun)), found \(count)")
         }
         guard let most, count > most else { return nil }
-        return wrong(value, "\(Words.count(most, noun)) at most may stand here, not \(count)")
+        return wrong(value, "expected at most \(Words.count(most, noun)), found \(count)")
     }
 
     mutating func mismatch(
@@ -139,7 +142,8 @@ extension SchemaCheck {
         places.reserveCapacity(elements.count)
         for (place, element) in elements.enumerated() {
             if let first = places.updateValue(place, forKey: element) {
-                return wrong(element, "this is the same as element [\(first)]; remove one of them")
+                return wrong(
+                    element, "this element duplicates element [\(first)]; remove one of them")
             }
         }
         return nil
@@ -150,21 +154,21 @@ extension SchemaCheck {
     ) throws(Stop) -> Mismatch? {
         try spend(range.required.count + range.dependent.count)
         for name in range.required where object[name] == nil {
-            return wrong(value, isInside: true, "the member \(Words.quoted(name)) is missing")
+            return wrong(value, isInside: true, "the property \(Words.quoted(name)) is missing")
         }
         for (name, others) in range.dependent where object[name] != nil {
             try spend(others.count)
             for other in others where object[other] == nil {
                 return wrong(
                     value, isInside: true,
-                    "the member \(Words.quoted(other)) is missing, which belongs to "
+                    "the property \(Words.quoted(other)) is missing; it is required by "
                         + Words.quoted(name))
             }
         }
-        return mismatch(value, object.members.count, range.least, range.most, "member")
+        return mismatch(value, object.members.count, range.least, range.most, "property")
     }
 
-    // MARK: - What is in it
+    // MARK: - Elements and properties
 
     mutating func mismatch(
         _ value: JSONNode, inside keyword: Schema.InnerKeyword
@@ -237,16 +241,17 @@ extension SchemaCheck {
             }
         }
         if count < least {
-            let reason = nearest.map { mismatch in { "; the last one: \(mismatch.reason())" } }
+            let reason = nearest.map { mismatch in { "; last mismatch: \(mismatch.reason())" } }
             return wrong(
                 value,
-                "\(Words.count(least, "element")) of a certain kind belong here, and \(count) fit"
-                    + (reason?() ?? ""))
+                "expected at least \(Words.count(least, "element")) to match the contains schema, "
+                    + "found \(count)\(reason?() ?? "")")
         }
         guard let most, count > most else { return nil }
         return wrong(
             value,
-            "\(Words.count(most, "element")) of a certain kind may stand here, and \(count) fit")
+            "expected at most \(Words.count(most, "element")) to match the contains schema, "
+                + "found \(count)")
     }
 
     mutating func mismatch(
@@ -275,7 +280,7 @@ extension SchemaCheck {
     private static func unknown(_ name: [UInt8], _ schemas: Schema.MemberSchemas) -> String {
         let known = schemas.named.keys.map { String(decoding: $0, as: UTF8.self) }.sorted()
         let nearest = Words.nearest(String(decoding: name, as: UTF8.self), among: known)
-        return "no member of this name may stand here; "
+        return "this property is not allowed; "
             + (nearest.map { "write \(Words.quoted($0.utf8))" } ?? "remove it")
     }
 
@@ -285,7 +290,8 @@ extension SchemaCheck {
         for member in object.members {
             let name = JSONNode(content: .string(member.name), range: member.value.range)
             guard let mismatch = try mismatch(in: name, part) else { continue }
-            return wrong(member.value, isInside: true, "the member's name: \(mismatch.reason())")
+            return wrong(
+                member.value, isInside: true, "invalid property name: \(mismatch.reason())")
         }
         return nil
     }

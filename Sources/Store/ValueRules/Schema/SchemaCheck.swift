@@ -1,42 +1,44 @@
 import JSONCoding
 
-/// Checks one value against a schema.
+/// Validates one value against a schema.
 struct SchemaCheck {
-    /// Why a value doesn't fit. Most of these are never read, because another choice fits: so the
-    /// words are found only when somebody asks.
+    /// A validation failure. Most are discarded because another alternative matches, so the message
+    /// is built lazily.
     struct Mismatch {
-        /// What it says about the choice that it comes from.
+        /// Indicates how likely the value was intended for the alternative that failed.
         enum Hint: Int {
-            /// Another constant is asked for: the value was meant for another choice.
+            /// The schema requires another constant, so the value was probably meant for another
+            /// alternative.
             case otherConstant
             case otherType
             case other
         }
 
         let offset: Int
-        /// Objects and arrays around the place.
+        /// The nesting depth of the failure in the value.
         let depth: Int
         let hint: Hint
-        /// The types that would fit, if that is all that is wrong.
+        /// The accepted types, if the wrong type is the only failure.
         var types: ValueTypes = []
         let reason: () -> String
     }
 
-    /// Why a check can't go on.
+    /// The limit that aborted a validation.
     enum Stop: Error {
         case tooManySteps, tooDeep
     }
 
     let schema: Schema
     var steps = Steps(RuleBounds.steps)
-    /// Objects and arrays around the value.
+    /// The nesting depth of the current value.
     var depth = 0
     private var openCount = 0
-    /// The indices of members or elements that successful keywords have evaluated, for the value
-    /// at hand and those around it. Empty unless the schema has unevaluated keywords.
+    /// The indices of the properties or elements that successful keywords have evaluated, for the
+    /// current value and its ancestors. Empty unless the schema has unevaluated keywords.
     var evaluated: [Int] = []
 
-    /// What is wrong with the first value that does not conform. All share one budget of steps.
+    /// Returns the error of the first value that does not conform. All values share one step
+    /// budget.
     static func mistake(in values: [JSONNode], _ schema: Schema) -> Mistake? {
         var check = SchemaCheck(schema: schema)
         do throws(Stop) {
@@ -50,19 +52,19 @@ struct SchemaCheck {
             switch error {
             case .tooManySteps:
                 return Mistake(
-                    "checking the value takes more than \(RuleBounds.steps) steps; make the value "
-                        + "shorter, or the schema simpler")
+                    "validating the value takes more than \(RuleBounds.steps) steps; make the "
+                        + "value shorter, or the schema simpler")
             case .tooDeep:
                 return Mistake(
-                    "checking the value takes more than \(RuleBounds.openSchemas) schemas in each "
-                        + "other; use fewer levels")
+                    "validating the value takes more than \(RuleBounds.openSchemas) nested "
+                        + "schemas; use fewer levels of nesting")
             }
         }
     }
 
     private init(schema: Schema) { self.schema = schema }
 
-    /// Why a value doesn't fit a part of the schema; nil if it does.
+    /// Validates a value against a subschema. Returns nil if it conforms.
     mutating func mismatch(_ value: JSONNode, _ part: Schema.Part) throws(Stop) -> Mismatch? {
         guard openCount < RuleBounds.openSchemas else { throw .tooDeep }
         openCount += 1
@@ -111,8 +113,8 @@ struct SchemaCheck {
             reason: reason)
     }
 
-    /// Each kind has a function of its own, and so has what takes much room: these frames stand on
-    /// the stack once for each schema that is open.
+    /// Dispatches to a separate function for each kind of keyword. That keeps the stack frames
+    /// small, which matters because each nested schema adds one.
     private mutating func mismatch(
         _ value: JSONNode, _ keyword: Schema.Keyword, evaluatedFrom mark: Int
     ) throws(Stop) -> Mismatch? {
@@ -125,7 +127,7 @@ struct SchemaCheck {
         }
     }
 
-    // MARK: - Schemas together
+    // MARK: - Composition
 
     private mutating func mismatch(
         _ value: JSONNode, together combination: Schema.Combination
@@ -138,7 +140,7 @@ struct SchemaCheck {
         case .exactlyOne(let parts): return try mismatch(value, oneOf: parts)
         case .not(let part):
             return try mismatch(value, part) == nil
-                ? wrong(value, "this is what the schema rules out (not)") : nil
+                ? wrong(value, "the value matches a schema that is excluded (not)") : nil
         case .condition(let condition, let then, let otherwise):
             guard let part = try mismatch(value, condition) == nil ? then : otherwise else {
                 return nil
@@ -161,7 +163,8 @@ struct SchemaCheck {
             if let mismatch = try mismatch(value, part) {
                 failed.add(mismatch, at: depth)
             } else if !schema.hasUnevaluated {
-                // Otherwise, every choice that fits contributes what it has evaluated.
+                // With unevaluated keywords, continue: every matching alternative contributes what
+                // it evaluated.
                 return nil
             }
         }
@@ -179,15 +182,17 @@ struct SchemaCheck {
         if count == 1 { return nil }
         return count == 0
             ? mismatch(value, failed)
-            : wrong(value, "this fits \(count) of the choices, and may fit one only (oneOf)")
+            : wrong(
+                value, "the value matches \(count) alternatives, but must match only one (oneOf)")
     }
 
-    /// What is known of choices that don't fit.
+    /// A summary of the alternatives that did not match.
     private struct FailedChoices {
         private(set) var count = 0
-        /// Of the choice that was most likely meant: the one that fits furthest into the value.
+        /// The failure of the alternative that was most likely intended: the one that matched
+        /// deepest into the value.
         private(set) var nearest: Mismatch?
-        /// All types that would fit; empty if more than the value's type is wrong.
+        /// All accepted types, or empty if any alternative failed for another reason than the type.
         private(set) var types: ValueTypes = []
 
         mutating func add(_ mismatch: Mismatch, at depth: Int) {
@@ -207,15 +212,15 @@ struct SchemaCheck {
         }
     }
 
-    /// What to say when none of several choices fits.
+    /// Chooses the failure to report when no alternative matches.
     private func mismatch(_ value: JSONNode, _ failed: FailedChoices) -> Mismatch? {
-        // Whoever got as far as a part of the value was meant.
+        // An alternative that failed inside the value is the intended one, so report its failure.
         guard let nearest = failed.nearest, failed.count > 1,
             nearest.offset == value.range.lowerBound
         else { return failed.nearest }
         if !failed.types.isEmpty { return mismatch(value, failed.types) ?? nearest }
         return wrong(
             value, hint: nearest.hint,
-            "this fits none of \(failed.count) choices; the nearest says: \(nearest.reason())")
+            "none of \(failed.count) alternatives matches; the closest: \(nearest.reason())")
     }
 }

@@ -1,9 +1,10 @@
 import JSONCoding
 
-/// Each keyword with what it takes.
+/// Compiles each keyword and checks its argument.
 extension SchemaReader {
     mutating func readKeywords(_ object: JSONNode.Object) throws(Mistake) -> [Schema.Keyword] {
-        // First what looks at the value itself: it costs less, and says more.
+        // Assertions on the value itself come first, because they are cheaper and give clearer
+        // errors.
         let itself = try readChoices(object) + readRanges(object)
         let inside = try readElementKeywords(object) + readMemberKeywords(object)
         let together = try readCombinations(object)
@@ -40,14 +41,14 @@ extension SchemaReader {
         return try Pattern(text, syntax: .schema, at: offset, instructionsLeft: &instructionsLeft)
     }
 
-    /// Reports keywords that do nothing without another one: they were meant to.
+    /// Reports keywords that have no effect without `other`, because the author expected one.
     private mutating func check(_ names: [String], need other: String, _ object: JSONNode.Object)
         throws(Mistake)
     {
         guard object[other] == nil else { return }
         for name in names {
             guard let node = object[name] else { continue }
-            let reason = "\(name) does nothing without \(other)"
+            let reason = "\(name) has no effect without \(other)"
             guard declaresDraft else { throw Mistake(reason, at: node.range.lowerBound) }
             warn(reason, at: node)
         }
@@ -64,7 +65,7 @@ extension SchemaReader {
                 let text = String(decoding: try name.string(), as: UTF8.self)
                 guard let known = ValueTypes.all.first(where: { $0.name == text }) else {
                     let names = Words.list(ValueTypes.all.map(\.name))
-                    throw Mistake("a type is \(names)", at: name.range.lowerBound)
+                    throw Mistake("the type must be \(names)", at: name.range.lowerBound)
                 }
                 types.insert(known.type)
             }
@@ -89,7 +90,7 @@ extension SchemaReader {
                 !(zero < divisor.number) || zero.isMultiple(of: divisor.number) == nil
             {
                 throw Mistake(
-                    "a number above 0 with 18 digits at most belongs here",
+                    "expected a positive number with at most 18 digits",
                     at: object["multipleOf"]?.range.lowerBound ?? 0)
             }
             keywords.append(.number(range))
@@ -145,7 +146,7 @@ extension SchemaReader {
         return range
     }
 
-    /// Nil for a format that the draft does not define, which makes it an annotation.
+    /// Parses a format. Returns nil if the draft does not define it, which makes it an annotation.
     private mutating func format(_ node: JSONNode) throws(Mistake) -> TextFormat? {
         let name = String(decoding: try node.string(), as: UTF8.self)
         let quoted = Words.quoted(name.utf8)
@@ -156,14 +157,14 @@ extension SchemaReader {
         guard declaresDraft, draft < .draft7 || !TextFormat.unsupported.contains(name) else {
             let known = TextFormat.allCases.map(\.rawValue).joined(separator: ", ")
             throw Mistake(
-                "the format \(quoted) isn't known here, only \(known); write a pattern, or remove it",
+                "the format \(quoted) is not supported; use one of \(known), or a pattern",
                 at: node.range.lowerBound)
         }
         warn("draft \(draft.name) has no format \(quoted), so it is not checked", at: node)
         return nil
     }
 
-    // MARK: - What is in the value
+    // MARK: - Elements and properties
 
     private mutating func readElementKeywords(
         _ object: JSONNode.Object
@@ -176,7 +177,7 @@ extension SchemaReader {
             }
             (list, rest) = (items, object["additionalItems"])
         } else if let node = object["additionalItems"] {
-            warn("additionalItems does nothing unless items is a list", at: node)
+            warn("additionalItems has no effect unless items is a list", at: node)
         }
         if list != nil || rest != nil {
             let first = try parts(try list?.elements() ?? [])
@@ -234,7 +235,7 @@ extension SchemaReader {
         ] {
             guard let node = object[name] else { continue }
             let nodes = try node.elements()
-            guard !nodes.isEmpty else { throw node.mistake("a schema at least") }
+            guard !nodes.isEmpty else { throw node.mistake("at least one schema") }
             keywords.append(keyword(try parts(nodes)))
         }
         if let node = object["not"] { keywords.append(.not(try readPart(node))) }

@@ -1,15 +1,15 @@
 import JSONCoding
 
-/// Decides which names in a schema are keywords, annotations or mistakes.
+/// Classifies the names in a schema as keywords, annotations or errors.
 extension SchemaReader {
-    /// Names that constrain nothing by themselves.
+    /// Annotations and identifiers, which constrain nothing by themselves.
     private static let notes: Set<String> = [
         "$schema", "$id", "$comment", "$anchor", "$defs", "definitions", "title", "description",
         "default", "examples", "deprecated", "readOnly", "writeOnly", "contentEncoding",
         "contentMediaType", "contentSchema",
     ]
 
-    /// The same, but unknown to cluster version 5. The second row is for editors.
+    /// Annotations that cluster version 5 does not accept. The last four are for editors.
     private static let newerNotes: Set<String> = [
         "$dynamicAnchor", "$recursiveAnchor", "$vocabulary",
         "markdownDescription", "deprecationMessage", "enumDescriptions", "defaultSnippets",
@@ -32,14 +32,15 @@ extension SchemaReader {
         "propertyDependencies": "write if and then",
     ]
 
-    /// What replaced a keyword in later drafts.
+    /// The replacements for keywords that later drafts removed.
     private static let successors: [String: String] = [
         "additionalItems": "write the list as prefixItems, and this schema as items",
         "dependencies": "write dependentRequired or dependentSchemas",
         "$recursiveRef": "write $dynamicRef",
     ]
 
-    /// Some keywords are so short that any short name is near.
+    /// The keywords to suggest for a misspelling. Short ones are omitted, because any short name
+    /// resembles them.
     private static let longNames: [String] = notes.union(SchemaDraft.keywords.keys)
         .filter { $0.count > 3 }.sorted()
 
@@ -51,7 +52,7 @@ extension SchemaReader {
                 throw Mistake(
                     "the whole schema is draft \(draft.name); remove this $schema", at: offset)
             }
-            // By custom, names that begin with x- are for other programs.
+            // By convention, names that begin with x- are extensions for other programs.
             if Self.notes.contains(name) || name == draft.idKeyword || name.hasPrefix("x-") {
                 continue
             }
@@ -65,7 +66,7 @@ extension SchemaReader {
                     "draft \(draft.name) has no \(name); \(successor ?? "")"
                         + "set $schema to \"\(other.uri)\"", at: offset)
             } else if let remedy = Self.unsupported[name] {
-                throw Mistake("\(name) isn't known here; \(remedy)", at: offset)
+                throw Mistake("\(name) is not supported; \(remedy)", at: offset)
             } else {
                 try checkUnknown(name, member.value)
             }
@@ -77,14 +78,15 @@ extension SchemaReader {
         let nearest = try nearestKeyword(to: name, value)
         guard declaresDraft, !Self.isMisspelling(name, of: nearest) else {
             throw Mistake(
-                "\(quoted) is no keyword"
-                    + (nearest.map { "; write \($0)" } ?? "; remove it, or write x- before a note"),
+                "\(quoted) is not a keyword"
+                    + (nearest.map { "; write \($0)" } ?? "; remove it, or prefix it with x-"),
                 at: value.range.lowerBound)
         }
         warn("\(quoted) is not a keyword, and has no effect", at: value)
     }
 
-    /// Each search compares the name with every keyword, so their number is bounded.
+    /// Returns the keyword that a name resembles. Each search compares it with every keyword, so
+    /// the number of searches is limited.
     private mutating func nearestKeyword(to name: String, _ value: JSONNode) throws(Mistake)
         -> String?
     {
@@ -99,8 +101,8 @@ extension SchemaReader {
         return nearest
     }
 
-    /// Whether a name is likely meant as an assertion. Short words resemble one another by chance
-    /// (`time`, `type`), so those must have the same letters.
+    /// Returns whether a name is probably a misspelled assertion. Short words resemble one another
+    /// by chance (`time`, `type`), so they must consist of the same characters.
     private static func isMisspelling(_ name: String, of nearest: String?) -> Bool {
         guard let nearest, SchemaDraft.keywords[nearest] != nil else { return false }
         return nearest.count > 6 || name.lowercased().sorted() == nearest.lowercased().sorted()

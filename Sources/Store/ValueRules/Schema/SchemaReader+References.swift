@@ -1,7 +1,8 @@
 import JSONCoding
 import TextDecoding
 
-/// The identifiers and references of a schema. References may point to what is read later.
+/// The identifiers and references of a schema. A reference may point to a subschema that is parsed
+/// later.
 struct SchemaReferences {
     /// A schema with its own base URI.
     struct Resource {
@@ -22,13 +23,13 @@ struct SchemaReferences {
         let name: [UInt8]
     }
 
-    /// The innermost resource around what is being read.
+    /// The innermost resource that contains the subschema being parsed.
     var base: Resource
     var all: [Reference] = []
     var resources: [[UInt8]: Resource] = [:]
     var resourcesByOffset: [Int: Resource] = [:]
     var anchors: [Anchor: JSONNode] = [:]
-    /// By name. `$recursiveAnchor` has the empty name.
+    /// The dynamic anchors by name. `$recursiveAnchor` has the empty name.
     var dynamicAnchors: [[UInt8]: [(node: JSONNode, resource: Resource)]] = [:]
 
     init(root: JSONNode) { base = Resource(uri: [], node: root) }
@@ -117,7 +118,9 @@ extension SchemaReader {
         case .object?, .bool?: break
         case nil, .null?, .number?, .string?, .array?: found = nil
         }
-        guard let found else { throw Mistake("there is no schema at this place", at: offset) }
+        guard let found else {
+            throw Mistake("the reference does not point to a schema", at: offset)
+        }
         guard reference.keyword != "$ref" else { return found }
         isExtended = true
         // The outermost resource with the anchor takes precedence. That is known in advance only
@@ -154,7 +157,7 @@ extension SchemaReader {
             let resource = references.resources[URIReference.resolve(path, against: base.uri)]
         else {
             throw Mistake(
-                "only places in this schema can be referred to, such as #/$defs/name; copy the "
+                "a reference must point into this schema, such as #/$defs/name; copy the "
                     + "other schema into $defs", at: offset)
         }
         return (resource, fragment)
@@ -183,15 +186,15 @@ extension SchemaReader {
         return target
     }
 
-    /// Refuses a schema that asks itself about the same value, which would never end.
+    /// Rejects a schema that applies itself to the same value, which would recurse forever.
     func refuseCircles() throws(Mistake) {
         let asked = parts.map { $0.flatMap(\.partsForSameValue) }
         var askedBy = Array(repeating: [Schema.Part](), count: parts.count)
         for (part, others) in asked.enumerated() {
             for other in others { askedBy[other].append(part) }
         }
-        // Takes away parts that ask nobody, until none is left or all are in circles or lead to
-        // one.
+        // Topological sort: remove subschemas without remaining dependencies. Any that are left are
+        // in a cycle or lead to one.
         var openCounts = asked.map(\.count)
         var done = parts.indices.filter { openCounts[$0] == 0 }
         while let part = done.popLast() {
@@ -204,14 +207,14 @@ extension SchemaReader {
             return
         }
         throw Mistake(
-            "this refers back to the schema around it for the same value, which has no end; refer "
-                + "to it from properties or items",
+            "this reference causes infinite recursion on the same value; move it "
+                + "into properties or items",
             at: reference.to.range.lowerBound)
     }
 }
 
 extension Schema.Keyword {
-    /// The parts that look at the value itself, and not at something in it.
+    /// The subschemas that apply to the value itself, and not to its elements or properties.
     fileprivate var partsForSameValue: [Schema.Part] {
         guard case .together(let combination) = self else { return [] }
         return switch combination {

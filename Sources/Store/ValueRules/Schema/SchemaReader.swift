@@ -1,12 +1,12 @@
 import JSONCoding
 
-/// Compiles a `Schema` from its JSON. An assertion that cannot be enforced is rejected by name: a
-/// rule that accepts more than it says is worse than none.
+/// Compiles a `Schema` from its JSON. An assertion that cannot be enforced is rejected by name,
+/// because a rule that accepts more than it declares is worse than none.
 ///
 /// Members of cluster version 5 and earlier read a subset of draft 2020-12. Within that subset,
-/// verdicts and step counts must never change. Whatever goes beyond it sets `isExtended`.
+/// verdicts and step counts must never change. Anything beyond it sets `isExtended`.
 struct SchemaReader {
-    /// Warnings that one schema retains.
+    /// The maximum number of warnings for one schema.
     private static let maxWarnings: Int = 100
 
     let root: JSONNode
@@ -15,17 +15,17 @@ struct SchemaReader {
     /// specification has it; in a schema written for this rule, they are likely mistakes.
     let declaresDraft: Bool
     var parts: [[Schema.Keyword]] = []
-    /// By the offset at which each begins in the text.
+    /// The compiled subschemas, by their offset in the text.
     private(set) var partsByOffset: [Int: Schema.Part] = [:]
     var references: SchemaReferences
     var instructionsLeft: Int = RuleBounds.patternInstructions
     var isExtended: Bool
     var hasUnevaluated: Bool = false
-    /// Names that are no keywords, each with the keyword that it resembles.
+    /// The unknown keywords, each with the keyword that it resembles, if any.
     var unknownNames: [String: String?] = [:]
     private var warnings: [Mistake] = []
 
-    /// Reads a schema that is part of a text.
+    /// Compiles a schema that is embedded in a rule's text.
     static func read(_ root: JSONNode, in text: [UInt8]) throws(Mistake) -> Schema {
         var reader = try SchemaReader(root: root)
         _ = try reader.readPart(root)
@@ -59,7 +59,7 @@ struct SchemaReader {
         return draft
     }
 
-    /// A schema within the schema.
+    /// Compiles a subschema, or returns its index if it is already compiled.
     mutating func readPart(_ node: JSONNode) throws(Mistake) -> Schema.Part {
         if let known = partsByOffset[node.range.lowerBound] { return known }
         let part = parts.count
@@ -82,12 +82,12 @@ struct SchemaReader {
             parts[part] = keywords
         case .null, .number, .string, .array:
             throw Mistake(
-                "a schema belongs here: an object, true or false", at: node.range.lowerBound)
+                "expected a schema: an object, true or false", at: node.range.lowerBound)
         }
         return part
     }
 
-    /// Notes something that the specification gives no effect.
+    /// Records a warning about a construct that has no effect according to the specification.
     mutating func warn(_ reason: String, at node: JSONNode) {
         isExtended = true
         guard warnings.count < Self.maxWarnings, !warnings.contains(where: { $0.reason == reason })

@@ -8,7 +8,7 @@ enum URIReference {
         return (Array(resource), Array(reference.dropFirst(resource.count + 1)))
     }
 
-    /// Neither argument has a fragment.
+    /// Resolves a reference against a base URI. Neither may have a fragment.
     static func resolve(_ reference: [UInt8], against base: [UInt8]) -> [UInt8] {
         guard !reference.isEmpty else { return base }
         guard scheme(of: reference).isEmpty else { return reference }
@@ -25,7 +25,7 @@ enum URIReference {
         return origin + withoutDotSegments(directory + reference)
     }
 
-    /// With its colon; empty for a relative reference.
+    /// Returns the scheme with its colon; empty for a relative reference.
     private static func scheme(of uri: [UInt8]) -> ArraySlice<UInt8> {
         guard let end = uri.firstIndex(where: ":/?".utf8.contains), uri[end] == UInt8(ascii: ":")
         else { return uri[..<0] }

@@ -1,15 +1,15 @@
 import JSONCoding
 
-/// A number of JSON's without any loss. Most are small and whole, and those cost little.
+/// A JSON number with exact precision. Most are small integers, which have a cheap representation.
 enum ExactNumber: Hashable, Sendable {
-    /// Of 18 digits at most.
+    /// An integer of at most 18 digits.
     case small(Int)
-    /// All others, so that each number has one form only.
+    /// Any other number. It never holds a small integer, so each number has one representation.
     case other(DecimalNumber)
 
     private static let maxSmallDigits = 18
 
-    /// Nil if the text isn't a number.
+    /// Parses a JSON number; fails if the text is not one.
     init?(_ text: ArraySlice<UInt8>) {
         if let small = Self.small(text) {
             self = .small(small)
@@ -41,13 +41,13 @@ enum ExactNumber: Hashable, Sendable {
         case .other(let number): return number
         case .small(let value):
             guard let number = DecimalNumber(String(value).utf8) else {
-                preconditionFailure("integers are numbers")
+                preconditionFailure("a formatted integer is not a valid number")
             }
             return number
         }
     }
 
-    /// Whether nothing stands behind the point, as in `1.0`.
+    /// Whether the number has no fractional part, as in `1` or `1.0`.
     var isWhole: Bool {
         switch self {
         case .small: true
@@ -55,7 +55,8 @@ enum ExactNumber: Hashable, Sendable {
         }
     }
 
-    /// Whether it is so many times another number; nil if that one is zero, or has too many digits.
+    /// Returns whether this is a multiple of `other`, or nil if `other` is zero or has too many
+    /// digits.
     func isMultiple(of other: ExactNumber) -> Bool? {
         if case .small(let value) = self, case .small(let divisor) = other, divisor != 0 {
             return value % divisor == 0

@@ -1,9 +1,10 @@
 import JSONCoding
 
-/// What a keyword or a stored rule takes, or a mistake that says what belongs there.
+/// Typed accessors for the arguments of keywords and rules. Each throws an error that names the
+/// expected type.
 extension JSONNode {
     func mistake(_ what: String) -> Mistake {
-        Mistake("\(what) belongs here", at: range.lowerBound)
+        Mistake("expected \(what)", at: range.lowerBound)
     }
 
     func bool() throws(Mistake) -> Bool {
@@ -14,7 +15,7 @@ extension JSONNode {
     func count() throws(Mistake) -> Int {
         guard case .number(let text) = content, let count = DecimalNumber(text)?.integer(Int.self),
             count >= 0
-        else { throw mistake("a whole number from 0 on") }
+        else { throw mistake("a non-negative integer") }
         return count
     }
 

@@ -10,7 +10,7 @@ extension JSONNode {
         }
     }
 
-    /// The members and places that lead to the part that begins at an offset.
+    /// Returns the JSON path of the node that begins at an offset.
     func path(to offset: Int) -> String {
         var path = ""
         var node = self
@@ -33,7 +33,7 @@ extension JSONNode {
         return path
     }
 
-    /// Does something with what was read, and says of a mistake which members lead to it.
+    /// Runs `work` on this node, and adds the JSON path to any error that it throws.
     func naming<Result>(
         _ work: (JSONNode) throws(Mistake) -> Result
     ) throws(Mistake) -> Result {
@@ -79,7 +79,7 @@ extension JSONNode: Hashable {
         case .string(let text): hasher.combine(text)
         case .array(let elements): hasher.combine(elements)
         case .object(let object):
-            // The same in any order.
+            // Combine the properties with XOR, so that their order does not matter.
             var sum = 0
             for member in object.members {
                 var one = hasher

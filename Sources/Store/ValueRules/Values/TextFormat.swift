@@ -1,6 +1,6 @@
 import IPAddresses
 
-/// What `format` in a schema asks of a string.
+/// The string formats that a schema's `format` keyword can require.
 enum TextFormat: String, Sendable, CaseIterable {
     case date, time
     case dateTime = "date-time"
@@ -15,7 +15,7 @@ enum TextFormat: String, Sendable, CaseIterable {
     /// Formats of draft 7 and later that need the IDNA tables.
     static let unsupported: Set<String> = ["idn-email", "idn-hostname"]
 
-    /// The draft that introduced it.
+    /// The draft that introduced the format.
     var firstDraft: SchemaDraft {
         switch self {
         case .dateTime, .email, .hostname, .ipv4, .ipv6, .uri: .draft4
@@ -25,7 +25,7 @@ enum TextFormat: String, Sendable, CaseIterable {
         }
     }
 
-    /// Whether it needs cluster version 6.
+    /// Whether the format needs cluster version 6.
     var isExtended: Bool {
         switch self {
         case .date, .time, .dateTime, .email, .hostname, .ipv4, .ipv6, .uri, .uuid, .regex: false
@@ -35,17 +35,17 @@ enum TextFormat: String, Sendable, CaseIterable {
         }
     }
 
-    /// What such a string looks like, to follow "write".
+    /// A description of the format with an example, worded to follow "expected".
     var example: String {
         switch self {
         case .date: "a date such as 2024-12-31"
-        case .time: "a time with its zone, such as 23:59:00Z"
-        case .dateTime: "date, time and zone, such as 2024-12-31T23:59:00Z"
-        case .email: "an address such as name@example.com"
-        case .hostname: "a host's name such as www.example.com"
-        case .ipv4: "an address such as 192.0.2.1"
-        case .ipv6: "an address such as 2001:db8::1"
-        case .uri: "an address with its scheme, such as https://example.com/"
+        case .time: "a time with a time zone, such as 23:59:00Z"
+        case .dateTime: "a date, time and time zone, such as 2024-12-31T23:59:00Z"
+        case .email: "an email address such as name@example.com"
+        case .hostname: "a hostname such as www.example.com"
+        case .ipv4: "an IPv4 address such as 192.0.2.1"
+        case .ipv6: "an IPv6 address such as 2001:db8::1"
+        case .uri: "a URI with a scheme, such as https://example.com/"
         case .uuid: "a UUID, such as 123e4567-e89b-12d3-a456-426614174000"
         case .regex: "a regular expression"
         case .duration: "an ISO 8601 duration such as PT1H30M"
@@ -57,7 +57,8 @@ enum TextFormat: String, Sendable, CaseIterable {
         }
     }
 
-    /// Whether a string has this format. Expressions are tried by whoever counts the steps.
+    /// Returns whether a string has this format. The caller checks `regex` itself, because that
+    /// consumes steps.
     func fits(_ text: [UInt8]) -> Bool {
         guard text.count <= RuleBounds.wordBytes else { return false }
         switch self {
@@ -181,7 +182,7 @@ enum TextFormat: String, Sendable, CaseIterable {
 
     // MARK: - Dates (RFC 3339 section 5.6)
 
-    /// The number that so many digits make.
+    /// Parses a decimal number of exactly `digits` digits.
     private static func number(_ text: ArraySlice<UInt8>, digits: Int) -> Int? {
         guard text.count == digits, text.allSatisfy({ 0x30...0x39 ~= $0 }) else { return nil }
         return text.reduce(0) { $0 * 10 + Int($1) - 0x30 }

@@ -1,11 +1,11 @@
 import IPAddresses
 
-/// URLs and URIs as RFC 3986 has them.
+/// Validation of URLs and URIs according to RFC 3986.
 enum URLText {
-    /// What is wrong with a URL, which has a host or a path behind `//`; nil if it is one.
+    /// Returns the error in a URL, which needs a host or a path after `//`, or nil if it is valid.
     static func mistake(inURL text: [UInt8]) -> Mistake? {
         guard let colon = schemeEnd(text), text[colon...].starts(with: "://".utf8) else {
-            return Mistake("a URL begins with its scheme and ://, such as https://")
+            return Mistake("a URL must begin with a scheme and ://, such as https://")
         }
         if let mistake = mistake(inURI: text) { return mistake }
         let rest = text[(colon + 3)...]
@@ -16,38 +16,40 @@ enum URLText {
         else {
             return nil
         }
-        return Mistake("the URL has no host behind ://", at: colon + 3)
+        return Mistake("the URL has no host after ://", at: colon + 3)
     }
 
-    /// What is wrong with a URI, which has at least a scheme, such as `mailto:a@example.com`.
+    /// Returns the error in a URI, or nil if it is valid. A URI needs only a scheme, as in
+    /// `mailto:a@example.com`.
     static func mistake(inURI text: [UInt8]) -> Mistake? {
         guard let colon = schemeEnd(text) else {
-            return Mistake("a URI begins with its scheme, such as https:")
+            return Mistake("a URI must begin with a scheme, such as https:")
         }
         if let mistake = wrongCharacter(in: text, from: colon + 1) { return mistake }
         guard text[(colon + 1)...].starts(with: "//".utf8) else { return nil }
         let authority = text[(colon + 3)...].prefix { !isEnd($0) }
         guard authority.count(where: { $0 == UInt8(ascii: "@") }) <= 1 else {
-            return Mistake("an @ in a name or password is written %40", at: colon + 3)
+            return Mistake("an @ in a user name or password must be encoded as %40", at: colon + 3)
         }
         let host = host(of: authority)
         if host.first == UInt8(ascii: "[") {
             let inner = String(decoding: host.dropFirst().dropLast(), as: UTF8.self)
             guard host.last == UInt8(ascii: "]"), IPAddress(strict: inner)?.isIPv6 == true else {
-                return Mistake("between [ and ] stands an IPv6 address", at: host.startIndex)
+                return Mistake("expected an IPv6 address between [ and ]", at: host.startIndex)
             }
         } else if let bracket = host.firstIndex(where: { "[]".utf8.contains($0) }) {
-            return Mistake("brackets stand around an IPv6 address only", at: bracket)
+            return Mistake(
+                "brackets in a host are allowed only around an IPv6 address", at: bracket)
         }
         let port = authority[host.endIndex...].dropFirst()
         let number = port.isEmpty ? 0 : Int(String(decoding: port, as: UTF8.self)) ?? .max
         guard port.allSatisfy({ 0x30...0x39 ~= $0 }), number <= 65_535 else {
-            return Mistake("the port is no number up to 65535", at: port.startIndex)
+            return Mistake("the port must be a number up to 65535", at: port.startIndex)
         }
         return nil
     }
 
-    /// Where the colon behind the scheme stands.
+    /// Returns the index of the colon after the scheme.
     private static func schemeEnd(_ text: [UInt8]) -> Int? {
         guard let colon = text.firstIndex(of: UInt8(ascii: ":")), let first = text.first,
             isLetter(first),
@@ -67,7 +69,7 @@ enum URLText {
         return host.prefix { $0 != UInt8(ascii: ":") }
     }
 
-    /// Whether the part with host and port ends here.
+    /// Returns whether this byte ends the authority, the part with the host and port.
     private static func isEnd(_ byte: UInt8) -> Bool { "/?#".utf8.contains(byte) }
 
     private static func isLetter(_ byte: UInt8) -> Bool { 0x61...0x7a ~= byte | 0x20 }
@@ -79,7 +81,7 @@ enum URLText {
     private static func wrongCharacter(in text: [UInt8], from start: Int) -> Mistake? {
         var hasFragment = false
         var place = start
-        // Brackets belong to the host only.
+        // Brackets are allowed only in the host.
         let hostEnd =
             text[start...].starts(with: "//".utf8)
             ? (text[(start + 2)...].firstIndex(where: isEnd) ?? text.count) : start
@@ -89,23 +91,30 @@ enum URLText {
             case UInt8(ascii: "%"):
                 guard place + 2 < text.count, isHexadecimal(text[place + 1]),
                     isHexadecimal(text[place + 2])
-                else { return Mistake("a % needs two hexadecimal digits, or write %25", at: place) }
+                else {
+                    return Mistake(
+                        "a % must be followed by two hexadecimal digits, or be encoded as %25",
+                        at: place)
+                }
                 place += 2
             case UInt8(ascii: "#"):
-                guard !hasFragment else { return Mistake("a second # is written %23", at: place) }
+                guard !hasFragment else {
+                    return Mistake("a second # must be encoded as %23", at: place)
+                }
                 hasFragment = true
             case UInt8(ascii: "["), UInt8(ascii: "]"):
                 guard place < hostEnd else {
-                    return Mistake("brackets are written %5B and %5D here", at: place)
+                    return Mistake(
+                        "brackets outside the host must be encoded as %5B and %5D", at: place)
                 }
             case _ where isLetter(byte) || "0123456789-._~:/?@!$&'()*+,;=".utf8.contains(byte):
                 break
-            case 0x20: return Mistake("a space is written %20", at: place)
+            case 0x20: return Mistake("a space must be encoded as %20", at: place)
             case 0x80...:
                 return Mistake(
-                    "letters such as é are written as the %XX of their bytes, in a host as xn--…",
+                    "non-ASCII characters must be percent-encoded, or in a host written as xn--…",
                     at: place)
-            default: return Mistake("this character is written % and two digits", at: place)
+            default: return Mistake("this character must be percent-encoded", at: place)
             }
             place += 1
         }

@@ -1,13 +1,13 @@
 import JSONCoding
 import Settings
 
-/// Pieces of messages.
+/// Helpers that format parts of error messages.
 enum Words {
-    /// Bytes of a name or number that a message repeats.
+    /// The maximum number of bytes of a name or number that a message quotes.
     private static let maxBytes = 64
     private static let maxComparedNames = 200
 
-    /// The beginning of a text, without cutting a character.
+    /// Truncates a text to `maxBytes` at a character boundary.
     static func start(of text: some Collection<UInt8>) -> String {
         guard text.count > maxBytes else { return String(decoding: text, as: UTF8.self) }
         var start = Array(text.prefix(maxBytes + 1))
@@ -15,18 +15,18 @@ enum Words {
         return String(decoding: start, as: UTF8.self) + "…"
     }
 
-    /// The beginning of a text between quotation marks.
+    /// Truncates a text and puts it in quotation marks.
     static func quoted(_ text: some Collection<UInt8>) -> String { JSON.quoted(start(of: text)) }
 
-    /// The name that was most likely meant. Comparing takes one length times the other, so only short
-    /// names are looked at, and not too many.
+    /// Returns the name that was most likely intended. A comparison costs the product of both
+    /// lengths, so only a limited number of short names is considered.
     static func nearest(_ name: String, among names: [String]) -> String? {
         guard name.utf8.count <= maxBytes else { return nil }
         return NearestName.find(
             name, among: names.filter { $0.utf8.count <= maxBytes }.prefix(maxComparedNames))
     }
 
-    /// `red, green or blue`, or the first ones of many.
+    /// Formats a list as `red, green or blue`, and abbreviates a long one.
     static func list(_ words: [String]) -> String {
         let maxCount = 10
         guard let last = words.last, words.count > 1 else { return words.first ?? "" }
@@ -37,8 +37,9 @@ enum Words {
         return words.dropLast().joined(separator: ", ") + " or " + last
     }
 
-    /// `1 member`, `2 members`.
+    /// Formats a count with its noun: `1 element`, `2 elements`, `2 properties`.
     static func count(_ count: Int, _ noun: String) -> String {
-        "\(count) \(noun)\(count == 1 ? "" : "s")"
+        guard count != 1 else { return "1 \(noun)" }
+        return noun.hasSuffix("y") ? "\(count) \(noun.dropLast())ies" : "\(count) \(noun)s"
     }
 }

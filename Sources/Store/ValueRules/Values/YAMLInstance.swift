@@ -10,10 +10,10 @@ struct YAMLInstance {
     /// Nodes get the ranges that they would roughly have in a JSON text. Paths and step counts
     /// derive from those.
     private var offset: Int = 0
-    /// Where the node at each offset is in the YAML text.
+    /// The position in the YAML text of the node at each offset.
     private var places: [Int: (line: Int, column: Int)] = [:]
 
-    /// Every document must conform. A text without any is null.
+    /// Validates every document against the schema. A text without any document is null.
     static func check(_ value: [UInt8], _ schema: Schema) -> ValueFault? {
         var instance = YAMLInstance()
         var roots: [JSONNode] = []
@@ -32,7 +32,9 @@ struct YAMLInstance {
         )
     }
 
-    /// - Parameter place: the node whose position errors report.
+    /// Converts a YAML node to JSON.
+    ///
+    /// - Parameter place: The node whose position is reported in errors.
     private mutating func convert(_ node: YAMLNode, at place: YAMLNode) throws(DocumentError)
         -> JSONNode
     {
@@ -58,7 +60,7 @@ struct YAMLInstance {
     private mutating func object(_ entries: [YAMLNode.Entry]) throws(DocumentError)
         -> JSONNode.Object
     {
-        // Of merged entries with one name, the last takes precedence.
+        // If merged entries have the same name, the last one takes precedence.
         let names = try entries.map { (entry) throws(DocumentError) in Array(try entry.name().utf8)
         }
         let lastIndex = Dictionary(zip(names, names.indices), uniquingKeysWith: { $1 })
@@ -94,9 +96,10 @@ struct YAMLInstance {
         return .string(Array(text.utf8))
     }
 
-    /// The JSON literal of a number; nil if the text is none.
+    /// Returns the JSON literal for a YAML number, or nil if the text is not a number.
     private static func number(_ text: String, line: Int) throws(DocumentError) -> String? {
-        let outOfRange = DocumentError(line: line, "JSON Schema has no such number; quote it")
+        let outOfRange = DocumentError(
+            line: line, "JSON Schema cannot represent this number; quote it")
         for (prefix, radix) in [("0x", 16), ("0o", 8)] where text.hasPrefix(prefix) {
             let digits = text.dropFirst(2)
             guard !digits.isEmpty, digits.allSatisfy({ Int(String($0), radix: radix) != nil })

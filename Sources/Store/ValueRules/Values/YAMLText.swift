@@ -1,7 +1,7 @@
 import YAMLParsing
 
-/// Checks a value that is YAML: one document or several, in which every mark that is referred to is
-/// there, and no map has the same key twice.
+/// Validates YAML: one or more documents in which every alias has an anchor and no mapping has a
+/// duplicate key.
 enum YAMLText {
     static func check(_ value: [UInt8]) -> ValueFault? {
         var reader = YAMLTreeReader(value, maxDepth: RuleBounds.valueDepth, mode: .validate)
@@ -18,27 +18,27 @@ enum YAMLText {
     private static func reason(for error: YAMLError) -> String {
         switch error.kind {
         case .syntax(let problem, isTabIndented: true):
-            "this isn't YAML: \(problem); the line begins with a tab, and YAML takes spaces only"
+            "invalid YAML: \(problem); the line begins with a tab, so indent it with spaces"
         case .encoding(let problem), .syntax(let problem, _):
-            "this isn't YAML: \(problem)\(remedy(for: problem))"
+            "invalid YAML: \(problem)\(remedy(for: problem))"
         case .undefinedAlias(let name):
-            "*\(name) refers to a mark that isn't there; write &\(name) before it"
+            "the alias *\(name) has no anchor; define &\(name) before it"
         case .duplicateKey(let key):
-            "the key \(Words.quoted(key.utf8)) is in this map already; remove one of them"
+            "duplicate key \(Words.quoted(key.utf8)) in this mapping; remove one of them"
         case .tooDeep, .aliasNotAllowed, .excessiveAliasing, .secondDocument: error.summary
         }
     }
 
-    // MARK: - What to do
+    // MARK: - Remedies
 
-    /// By what libyaml's words have in them.
+    /// The remedies for libyaml's errors, matched by a fragment of its message.
     private static let remedies: [(words: String, remedy: String)] = [
-        ("mapping values", "put quotes around texts with a colon and a space"),
-        ("expected ':'", "behind a key stand a colon and a space"),
-        ("expected key", "lines that belong together begin in the same column"),
-        ("expected '-'", "lines that belong together begin in the same column"),
+        ("mapping values", "put quotes around strings that contain a colon and a space"),
+        ("expected ':'", "put a colon and a space after the key"),
+        ("expected key", "indent the entries of a mapping equally"),
+        ("expected '-'", "indent the items of a sequence equally"),
         ("expected ','", "a comma or a bracket is missing"),
-        ("start any token", "put quotes around texts that begin with @, % or `"),
+        ("start any token", "put quotes around strings that begin with @, % or `"),
         ("unexpected end", "a quotation mark is missing"),
         ("UTF-8", "save the text as UTF-8"),
     ]
