@@ -15,7 +15,7 @@ Scripts/install-packages.sh "${packages[@]}"
 venv=.build/lint-venv
 if [ ! -x "$venv/bin/mypy" ] || [ ! -x "$venv/bin/ruff" ]; then
     python3 -m venv "$venv"
-    "$venv/bin/pip" install -q mypy ruff
+    "$venv/bin/pip" install -q -c Scripts/python-constraints.txt mypy ruff
 fi
 
 files '*.sh' | check shellcheck

@@ -25,15 +25,19 @@ declare -A debian=(
 )
 (($#)) || set -- "${!debian[@]}" pythonClients prometheus nginx
 
+pip_install() {
+    python3 -m venv "$1"
+    "$1/bin/pip" install -q -c Scripts/python-constraints.txt "${@:2}"
+}
+
 python_clients() {
     local venv=.build/test-venv
     "$venv/bin/python" -c 'import etcd3, etcd3gw, websocket, selenium, patroni.dcs.etcd3
 import opentelemetry.proto.trace.v1.trace_pb2' 2>/dev/null && return
     [ "$action" = install ] || exit 1
     echo "installing the Python clients"
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install -q 'protobuf<4' grpcio etcd3 etcd3gw websocket-client selenium \
-        'patroni[etcd3]' 'psycopg[binary]' 'opentelemetry-proto<1.12'
+    pip_install "$venv" grpcio etcd3 etcd3gw websocket-client selenium \
+        'patroni[etcd3]' 'psycopg[binary]' opentelemetry-proto
 }
 
 # Installing these packages would start services, so they are only unpacked.
@@ -70,16 +74,14 @@ consul_clients() {
     local venv=.build/test-consul-venv
     "$venv/bin/python" -c 'import consul' 2>/dev/null && return
     [ "$action" = install ] || exit 1
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install -q py-consul
+    pip_install "$venv" py-consul
 }
 
 cyclonedx() {
     local venv=.build/test-cyclonedx-venv
     "$venv/bin/python" -c 'import cyclonedx, jsonschema' 2>/dev/null && return
     [ "$action" = install ] || exit 1
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install -q 'cyclonedx-python-lib[json-validation]'
+    pip_install "$venv" 'cyclonedx-python-lib[json-validation]'
 }
 
 packages=()

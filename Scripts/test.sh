@@ -40,6 +40,7 @@ cat .build/simulator.log
 
 step "test build"
 Scripts/swiftpm.sh build debug --product martletPackageTests
+Scripts/docc.sh
 
 export MARTLET_TEST_PROGRAMS=${MARTLET_TEST_PROGRAMS:-$PWD/.build/release}
 export logs=.build/test-logs

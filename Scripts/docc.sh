@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Builds the API reference of the library products into .build/docc. A warning is an error.
+# It reads the modules of a debug build, so run `swift build` or Scripts/test.sh first.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+build=$PWD/.build/debug
+out=.build/docc
+target=$(swiftc -print-target-info | python3 -c 'import json, sys; print(json.load(sys.stdin)["target"]["triple"])')
+
+# The C modules that the libraries import indirectly.
+flags=()
+while IFS= read -r map; do flags+=(-Xcc "-fmodule-map-file=$map" -Xcc "-I${map%/*}"); done < <(
+    grep -oh -- '-fmodule-map-file=[^"]*' .build/debug.yaml | cut -d= -f2 | grep -v -- '-tool' | sort -u)
+while IFS= read -r directory; do flags+=(-Xcc "-I$directory"); done < <(
+    find "$PWD/.build/checkouts" -type d -name include -path '*/Sources/*')
+
+for module in KVClient KVConfiguration KVDiscovery KVRollouts; do
+    graphs=$out/$module.symbols
+    rm -rf "$graphs"
+    mkdir -p "$graphs"
+    swift-symbolgraph-extract -module-name "$module" -target "$target" -I "$build/Modules" "${flags[@]}" \
+        -module-cache-path "$build/ModuleCache" -emit-extension-block-symbols -skip-synthesized-members \
+        -output-dir "$graphs"
+    docc convert "Sources/Client/$module/$module.docc" --additional-symbol-graph-dir "$graphs" \
+        --warnings-as-errors --output-path "$out/$module.doccarchive"
+done
+echo "built the API reference in $out"
