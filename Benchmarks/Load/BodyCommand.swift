@@ -18,8 +18,8 @@ struct BodyCommand: ParsableCommand {
     var allKeys = false
 
     func validate() throws {
-        guard work != .keepAlive else { throw ValidationError("h2load can't renew leases") }
-        guard keys > 0 else { throw ValidationError("a number of keys is above 0") }
+        guard work != .keepAlive else { throw ValidationError("h2load cannot renew leases") }
+        guard keys > 0 else { throw ValidationError("--keys must be above 0") }
     }
 
     func run() throws {

@@ -1,33 +1,33 @@
 import HTTP2
 import NIOCore
 
-/// The same kind of call over and over, on several connections: each of their streams as soon as
-/// the last answer has come, or all together on a schedule.
+/// Sends one kind of request repeatedly on several connections: in a closed loop per stream, or at
+/// a fixed total rate.
 final class CallLoad: Load {
     struct Plan {
         var server: Server
-        /// The method called.
+        /// The gRPC method's path.
         var path: String
-        /// The message of each call, by its number from 0. Not asked for renewals.
+        /// Builds the message for each request number, starting at 0. Not used for renewals.
         var message: (Int) -> [UInt8]
         var connections = 1
         var streams = 1
-        /// Ends after that many calls.
+        /// Stops after this many requests.
         var count = Int.max
-        /// Ends after that time.
+        /// Stops after this duration.
         var time: TimeAmount?
-        /// Calls a second on a schedule. A call that must wait for its turn counts from the
-        /// time at which it was due: a stalled server can't hide its stall.
+        /// Requests per second. Latency is measured from the scheduled time, so that a stalled
+        /// server cannot hide its stall (coordinated omission).
         var rate: Int?
-        /// Lost connections are made anew and failed calls made again, without end.
+        /// Whether to reconnect and retry indefinitely.
         var allowsFailures = false
-        /// Leases to renew, one for each stream of each connection; empty for unary calls.
+        /// The leases to renew, one per stream of each connection; empty for unary requests.
         var leases: [Int64] = []
 
         var isStreaming: Bool { !leases.isEmpty }
     }
 
-    // Some properties are unchecked as `LoadConnection.core` is.
+    // Exclusivity checks are off for the same reason as for `LoadConnection.core`.
     @exclusivity(unchecked) private var plan: Plan
     private let loop: any EventLoop
     private var connections: [LoadConnection?]
@@ -39,8 +39,8 @@ final class CallLoad: Load {
     private var startTime = NIODeadline.now()
     @exclusivity(unchecked) private var lastSuccess = NIODeadline.now()
     @exclusivity(unchecked) private var isOver = false
-    /// For keep-alive streams, whose messages carry no tag: when each sent its last one, where, and
-    /// what it sends.
+    /// The last send time, stream and message of each keep-alive stream, whose responses carry no
+    /// tag.
     @exclusivity(unchecked) private var sent:
         [(at: NIODeadline, stream: StreamID, message: [UInt8])]
     private var done: ((Result<Report, LoadError>) -> Void)?
@@ -53,7 +53,7 @@ final class CallLoad: Load {
         sent = []
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func start(done: @escaping (Result<Report, LoadError>) -> Void) {
         self.done = done
@@ -105,7 +105,7 @@ final class CallLoad: Load {
         done?(.success(report))
     }
 
-    // MARK: Unary calls
+    // MARK: Unary requests
 
     private func startCall(on connection: LoadConnection, at due: NIODeadline) {
         guard started < plan.count else { return }
@@ -114,7 +114,7 @@ final class CallLoad: Load {
         connection.call(plan.path, message, tag: due.uptimeNanoseconds)
     }
 
-    /// Every millisecond what is due by now is sent, in turn over the connections.
+    /// Sends the requests that are due every millisecond, round robin over the connections.
     private func keepSchedule(rate: Int) {
         let elapsed = (NIODeadline.now() - startTime).nanoseconds
         let due = min(plan.count, Int(Double(elapsed) / 1e9 * Double(rate)) + 1)
@@ -135,13 +135,13 @@ final class CallLoad: Load {
 
     func finish(tag: UInt64, failure: String?, on connection: LoadConnection) {
         guard !isOver else { return }
-        if plan.isStreaming { return lose(connection, reason: failure ?? "it ended") }
+        if plan.isStreaming { return lose(connection, reason: failure ?? "the stream ended") }
         countCall(since: .uptimeNanoseconds(tag), until: .now(), failure: failure)
         guard plan.rate == nil, !isOver else { return }
         guard failure != nil, plan.allowsFailures else {
             return startCall(on: connection, at: .now())
         }
-        // A server without a leader would otherwise be asked as fast as it can refuse.
+        // Pause, so that a server without a leader is not flooded with retries.
         after(.milliseconds(1)) { load in
             guard load.connections[connection.number] === connection else { return }
             load.startCall(on: connection, at: .now())
@@ -192,7 +192,7 @@ final class CallLoad: Load {
         let message = Requests.renewal(of: plan.leases[slot])
         guard
             let stream = connection.openStream(plan.path, message, tag: UInt64(slot))
-        else { return lose(connection, reason: "stream ids have run out") }
+        else { return lose(connection, reason: "stream IDs are exhausted") }
         started += 1
         sent[slot] = (.now(), stream, message)
     }
@@ -204,7 +204,7 @@ final class CallLoad: Load {
         let slot = Int(tag)
         countCall(
             since: sent[slot].at, until: time,
-            failure: Answers.isRenewed(message) ? nil : "a lease is gone")
+            failure: Answers.isRenewed(message) ? nil : "a lease has expired")
         guard started < plan.count, !isOver else { return }
         started += 1
         sent[slot].at = time
@@ -213,8 +213,8 @@ final class CallLoad: Load {
 }
 
 extension CallLoad {
-    /// Makes the calls that a measurement needs to have been made: as many, none of which may
-    /// fail. `what` says in an error what couldn't be done.
+    /// Sends the setup requests of a measurement, all of which must succeed. `what` names the step
+    /// in an error.
     static func prepare(
         _ what: String, _ server: Server, path: String, count: Int,
         message: @escaping @Sendable (Int) -> [UInt8]
@@ -227,7 +227,7 @@ extension CallLoad {
             return CallLoad(plan, on: loop)
         }
         guard report.failed == 0 else {
-            throw LoadError(description: "can't \(what): \(report.failure ?? "")")
+            throw LoadError(description: "cannot \(what): \(report.failure ?? "")")
         }
     }
 }

@@ -18,7 +18,7 @@ struct FillCommand: AsyncParsableCommand {
     private static let putsPerTransaction = 100
 
     func validate() throws {
-        guard keys > 0 else { throw ValidationError("a number of keys is above 0") }
+        guard keys > 0 else { throw ValidationError("--keys must be above 0") }
     }
 
     func run() async throws {

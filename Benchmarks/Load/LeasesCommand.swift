@@ -5,9 +5,9 @@ import NIOCore
 struct LeasesCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leases",
-        abstract: "Leases with a key each that all expire in one second; puts meanwhile.",
+        abstract: "Measures puts while many leases, with one key each, expire in the same second.",
         discussion: """
-            Prints the figures of the puts: on a schedule, from one second before the leases expire.
+            Puts are sent at a fixed rate, starting one second before the leases expire.
             """)
 
     @OptionGroup var serverOptions: ServerOptions
@@ -15,14 +15,14 @@ struct LeasesCommand: AsyncParsableCommand {
     var count = 100_000
     @Option(help: "Seconds from the start to the second in which all expire.")
     var seconds = 40
-    @Option(help: "Puts a second.")
+    @Option(help: "Puts per second.")
     var rate = 500
     @Option(help: "Seconds of puts.")
     var putSeconds = 10
 
     func validate() throws {
         guard count > 0, rate > 0, putSeconds > 0 else {
-            throw ValidationError("a number of leases, puts or seconds is above 0")
+            throw ValidationError("--count, --rate and --put-seconds must be above 0")
         }
     }
 
@@ -33,7 +33,7 @@ struct LeasesCommand: AsyncParsableCommand {
         try await CallLoad.prepare(
             "grant leases", server, path: Requests.grantPath, count: count
         ) { number in
-            // A lease granted later is granted for less; all end in the second before `end`.
+            // Later leases get a shorter TTL, so that all expire in the second before `end`.
             let left = (end - .now()).nanoseconds
             return Requests.grant(
                 id: first + Int64(number), ttlSeconds: max(1, left / 1_000_000_000))
@@ -43,9 +43,9 @@ struct LeasesCommand: AsyncParsableCommand {
         }
         let wait = (end - .now()).nanoseconds - 1_000_000_000
         guard wait > 0 else {
-            throw LoadError(description: "the leases expire already: give more --seconds")
+            throw LoadError(description: "the leases expired during setup; raise --seconds")
         }
-        // The load runs from a second before the leases end.
+        // Start the load one second before the leases expire.
         try await Task.sleep(for: .nanoseconds(wait))
         let report = try await CallLoad.run { [rate, putSeconds] loop in
             var source = Requests(keyCount: 1, valueBytes: 256)

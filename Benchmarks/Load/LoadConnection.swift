@@ -3,30 +3,30 @@ import NIOCore
 import NIOPosix
 import SecureTransport
 
-/// What comes back on a connection. Called on the event loop.
+/// Receives a connection's events, on its event loop.
 protocol LoadReceiver: AnyObject {
-    /// The connection takes calls.
+    /// The connection is ready for requests.
     func open(_ connection: LoadConnection)
-    /// A message of an answer, whose bytes were read at `time`.
+    /// A response message, which was read at `time`.
     func receive(
         _ message: [UInt8], tag: UInt64, at time: NIODeadline, on connection: LoadConnection)
-    /// A call has ended; `failure` is nil if its status was OK.
+    /// A request has finished. `failure` is nil if its status was OK.
     func finish(tag: UInt64, failure: String?, on connection: LoadConnection)
-    /// The connection is gone, and with it all its calls.
+    /// The connection has closed, and its requests have failed.
     func lose(_ connection: LoadConnection, reason: String)
 }
 
-/// One connection that calls through the I/O-free client core, with neither a task nor a
-/// continuation per call: the load must cost little beside what it measures. Used on one event
-/// loop only. Calls made while messages are delivered leave in one write.
+/// A connection on the I/O-free client core. It uses no task or continuation per request, so that
+/// the generator costs little compared with the server. It is confined to one event loop. Requests
+/// made while messages are delivered go out in one write.
 final class LoadConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// The connection's place in the load, from 0.
+    /// The connection's index in the load.
     let number: Int
     private unowned let receiver: any LoadReceiver
-    // Accesses end with their statements. Checking that was a tenth of what a renewal took here.
+    // Each access ends with its statement. Exclusivity checks took a tenth of a renewal's time.
     @exclusivity(unchecked) private var core: ClientCore
     private var blocks: RequestBlocks
     private let metadata: [(name: String, value: String)]
@@ -34,7 +34,7 @@ final class LoadConnection: ChannelInboundHandler {
     private var isDelivering = false
     private var isLost = false
 
-    /// A connection that is not connected yet.
+    /// Creates an unconnected handler.
     init(number: Int, to server: Server, receiver: any LoadReceiver) {
         self.number = number
         self.receiver = receiver
@@ -47,12 +47,12 @@ final class LoadConnection: ChannelInboundHandler {
         blocks = RequestBlocks(authority: authority, isSecure: false, userAgent: "kvload")
     }
 
-    // MARK: Calls
+    // MARK: Requests
 
-    /// Sends a unary call.
+    /// Sends a unary request.
     func call(_ path: String, _ message: [UInt8], tag: UInt64) {
         guard let stream = core.engine.openStream(tag: tag) else {
-            return receiver.finish(tag: tag, failure: "stream ids have run out", on: self)
+            return receiver.finish(tag: tag, failure: "stream IDs are exhausted", on: self)
         }
         let block = blocks.block(path: path, metadata: metadata, timeoutNanoseconds: nil)
         core.engine.sendMessage(stream, head: block, endStream: true) { $0.writeBytes(message) }
@@ -148,8 +148,8 @@ final class LoadConnection: ChannelInboundHandler {
             case .finished(let tag, .failed(let error)):
                 receiver.finish(tag: tag, failure: "\(error.status.message)", on: self)
             case .drained, .settled, .pingAnswered: break
-            case .draining: lose("the server goes away")
-            case .failed(let error): lose("the server broke the protocol: \(error.reason)")
+            case .draining: lose("the server sent GOAWAY")
+            case .failed(let error): lose("the server violated the protocol: \(error.reason)")
             }
         }
     }
@@ -161,7 +161,7 @@ final class LoadConnection: ChannelInboundHandler {
 }
 
 extension LoadConnection {
-    /// Begins to connect; the receiver learns how it ends. To be called on the event loop.
+    /// Starts connecting, and reports the outcome to the receiver. Call this on the event loop.
     static func connect(
         number: Int, to server: Server, on loop: any EventLoop, receiver: any LoadReceiver
     ) {
@@ -181,6 +181,6 @@ extension LoadConnection {
                 }
             }
             .connect(host: server.host, port: server.port)
-            .whenFailure { bound.value.lose("can't connect: \($0)") }
+            .whenFailure { bound.value.lose("cannot connect: \($0)") }
     }
 }

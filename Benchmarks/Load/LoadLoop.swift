@@ -7,30 +7,30 @@ import SecureTransport
 struct Server: Sendable {
     let host: String
     let port: Int
-    /// What connections are secured with; nil if they are plain.
+    /// The TLS material; nil for plaintext.
     let tls: TLSMaterial?
-    /// What proves who calls; nil for nobody.
+    /// The authentication token, if any.
     var token: String?
 }
 
-/// Where the load goes, as flags.
+/// The flags that select the server.
 struct ServerOptions: ParsableArguments {
     @Option(help: "Host and port of the server.")
     var endpoint = "127.0.0.1:2379"
-    @Flag(help: "Speaks TLS, and believes any server.")
+    @Flag(help: "Uses TLS without verifying the server.")
     var tls = false
     @Option(help: "The client certificate for --tls.")
     var cert: String?
     @Option(help: "The key of --cert.")
     var key: String?
-    @Option(help: "What the server gave a user who logged in.")
+    @Option(help: "An authentication token from `kvload login`.")
     var token: String?
 
     var server: Server {
         get throws {
             let parts = endpoint.split(separator: ":")
             guard parts.count == 2, let port = Int(parts[1]) else {
-                throw ValidationError("--endpoint is HOST:PORT, not \(endpoint)")
+                throw ValidationError("--endpoint must be HOST:PORT, not \(endpoint)")
             }
             var options = TLSOptions()
             options.verifiesPeer = false
@@ -47,20 +47,20 @@ struct ServerOptions: ParsableArguments {
     }
 }
 
-/// Why a load could not be made.
+/// A failure that prevents a load from running.
 struct LoadError: Error, CustomStringConvertible {
     let description: String
 }
 
-/// A load: lives on one event loop, and tells when it is done.
+/// A load that runs on one event loop and reports its outcome.
 protocol Load: LoadReceiver, SendableMetatype {
     associatedtype Outcome: Sendable
-    /// Begins; calls `done` on the loop, once.
+    /// Starts the load. Calls `done` once, on the loop.
     func start(done: @escaping (Result<Outcome, LoadError>) -> Void)
 }
 
 extension Load {
-    /// Makes a load on an event loop of its own and waits for its outcome.
+    /// Runs a load on its own event loop and returns its outcome.
     static func run(_ make: @escaping @Sendable (any EventLoop) -> Self) async throws -> Outcome {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
@@ -83,8 +83,8 @@ extension Load {
     }
 }
 
-/// Keeps a load alive until its loop has ended: connections tell it of their end, too, and one may
-/// still be trying when another has failed. `@unchecked Sendable`: used on the loop, and behind it.
+/// Keeps a load alive until its loop has shut down, because connections still report to it after it
+/// is done. `@unchecked Sendable`: it is accessed on the loop, and afterwards only by the caller.
 private final class Keeper<Held>: @unchecked Sendable {
     var load: Held?
 }

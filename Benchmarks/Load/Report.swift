@@ -10,7 +10,7 @@ struct Latencies {
         microseconds.append(UInt32(clamping: (end - start).nanoseconds / 1000))
     }
 
-    /// What is printed of them.
+    /// The printed statistics.
     struct Summary: Encodable {
         let medianMicroseconds: Int
         let meanMicroseconds: Int
@@ -37,12 +37,12 @@ struct Report: Encodable {
     var failed = 0
     var seconds = 0.0
     var latency: Latencies.Summary?
-    /// The longest time between two successes that followed each other; nil for watches.
+    /// The longest time between two consecutive successes; nil for watches.
     var longestGapMicroseconds: Int?
-    /// One of the failures, the first.
+    /// The first failure.
     var failure: String?
 
-    /// Prints it; a failure that isn't allowed is the command's.
+    /// Prints the report, and fails the command if there were unexpected failures.
     func finish(allowsFailures: Bool = false) throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys]

@@ -3,7 +3,7 @@ import EtcdMessages
 import EtcdWire
 import SwiftProtobuf
 
-/// The calls a load can be made of.
+/// The kinds of request that a load can send.
 enum Work: String, ExpressibleByArgument, CaseIterable {
     case put
     case range
@@ -18,7 +18,7 @@ enum Work: String, ExpressibleByArgument, CaseIterable {
     /// The number of all keys.
     case count
 
-    /// The method called.
+    /// The gRPC method's path.
     var path: String {
         switch self {
         case .put: "/etcdserverpb.KV/Put"
@@ -29,16 +29,16 @@ enum Work: String, ExpressibleByArgument, CaseIterable {
     }
 }
 
-/// Makes request messages over a number of keys of 16 bytes, with values of one size.
+/// Builds request messages for 16-byte keys and values of one size.
 struct Requests {
-    /// Different keys, named by number from 0.
+    /// The number of distinct keys, numbered from 0.
     private let keyCount: Int
     private let valueBytes: Int
-    /// The same keys are drawn in every run.
+    /// Seeded, so that every run draws the same keys.
     private var random = SplitMix(state: 1)
     private var comparedCount: Int = 0
 
-    /// Values are cut from these: no compression makes them smaller than they look.
+    /// Values are slices of these random bytes, so that they are incompressible.
     private static let noise: [UInt8] = {
         var random = SplitMix(state: 2)
         return (0..<1 << 20).map { _ in UInt8(truncatingIfNeeded: random.next()) }
@@ -61,13 +61,13 @@ struct Requests {
         return Array(("bench/" + String(repeating: "0", count: 10 - digits.count) + digits).utf8)
     }
 
-    /// A key number; the same each time when there is one key only.
+    /// Draws a random key number.
     mutating func drawKey() -> Int {
         guard keyCount > 1 else { return 0 }
         return Int(random.next() % UInt64(keyCount))
     }
 
-    /// One message for a work that isn't about leases.
+    /// Builds one message for any kind of request except a renewal.
     mutating func message(for work: Work) -> [UInt8] {
         switch work {
         case .put: return put(drawKey())
@@ -77,7 +77,7 @@ struct Requests {
             request.serializable = work == .serializableRange
             return encoded(request.encode(into:))
         case .txn: return transaction((0..<4).map { _ in drawKey() })
-        case .keepAlive: preconditionFailure("a renewal names a lease")
+        case .keepAlive: preconditionFailure("a renewal requires a lease")
         case .compareAndPut: return compareAndPut()
         case .page, .count:
             var request = RangeRequest()
@@ -87,8 +87,8 @@ struct Requests {
         }
     }
 
-    /// Writes the keys in turn. They must not exist at the start, and must far outnumber the requests
-    /// in flight, so that each has the version that is expected.
+    /// Writes the keys in turn. They must not exist at the start, and must far outnumber the
+    /// requests in flight, so that each has the version that is expected.
     private mutating func compareAndPut() -> [UInt8] {
         let (version, key) = comparedCount.quotientAndRemainder(dividingBy: keyCount)
         comparedCount += 1
@@ -119,8 +119,8 @@ struct Requests {
         return encoded(request.encode(into:))
     }
 
-    /// Puts of several keys in one transaction; a key that comes twice is put next to itself, as
-    /// a transaction may write a key once only.
+    /// A transaction of puts. A duplicate key is replaced by the next one, because a transaction
+    /// may write each key only once.
     func transaction(_ keys: [Int], lease: Int64 = 0) -> [UInt8] {
         var request = Etcdserverpb_TxnRequest()
         var written: Set<Int> = []
@@ -170,7 +170,7 @@ struct Requests {
     }
 
     private static func serialized(_ message: some SwiftProtobuf.Message) -> [UInt8] {
-        // Nothing in these messages can fail to be serialized.
+        // Serializing these messages cannot fail.
         (try? message.serializedBytes()) ?? []
     }
 
@@ -195,9 +195,9 @@ struct SplitMix: RandomNumberGenerator {
     }
 }
 
-/// What a load has to know of answers, read in place and not as generated messages, which cost more.
+/// Reads response fields in place, which is cheaper than decoding the generated messages.
 enum Answers {
-    /// Whether a `LeaseKeepAliveResponse` grants time.
+    /// Whether a `LeaseKeepAliveResponse` has a positive TTL.
     static func isRenewed(_ message: [UInt8]) -> Bool {
         var reader = WireReader(message[...])
         do {

@@ -1,42 +1,45 @@
 import ArgumentParser
 import NIOCore
 
-/// The same call over and over.
+/// `kvload run`.
 struct RunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "run", abstract: "The same call over and over, in turn or on a schedule.")
+        commandName: "run",
+        abstract: "Repeats one kind of request, in a closed loop or at a fixed rate.")
 
     @Argument(help: "\(Work.allCases.map(\.rawValue).joined(separator: ", ")).")
     var work: Work
     @OptionGroup var serverOptions: ServerOptions
     @Option(help: "Connections.")
     var connections = 1
-    @Option(help: "Calls under way on each connection.")
+    @Option(help: "Concurrent requests on each connection.")
     var streams = 1
-    @Option(help: "Ends after that many calls.")
+    @Option(help: "Stops after this many requests.")
     var requests: Int?
-    @Option(help: "Ends after that many seconds.")
+    @Option(help: "Stops after this many seconds.")
     var seconds: Int?
     @Flag(help: "Ends when standard input is closed.")
     var untilInputEnds: Bool = false
-    @Option(help: "Calls a second, on a schedule; a late call counts from when it was due.")
+    @Option(help: "Requests per second. Latency is measured from the scheduled time.")
     var rate: Int?
     @Option(help: "Different keys, drawn at random.")
     var keys = 1
     @Option(help: "Bytes of each value.")
     var valueBytes = 256
-    @Flag(help: "Goes on when calls fail or connections are lost.")
+    @Flag(help: "Continues after failed requests and lost connections.")
     var allowFailures = false
 
     func validate() throws {
         guard requests != nil || seconds != nil || untilInputEnds else {
-            throw ValidationError("say when to end: --requests, --seconds or --until-input-ends")
+            throw ValidationError(
+                "the load needs an end; pass --requests, --seconds or --until-input-ends")
         }
         guard connections > 0, streams > 0, keys > 0, requests ?? 1 > 0, rate ?? 1 > 0 else {
-            throw ValidationError("a number of connections, streams, keys or calls is above 0")
+            throw ValidationError(
+                "--connections, --streams, --keys, --requests and --rate must be above 0")
         }
         guard work != .keepAlive || rate == nil else {
-            throw ValidationError("a renewal follows the answer to the last: it takes no --rate")
+            throw ValidationError("keep-alive runs in a closed loop; omit --rate")
         }
     }
 

@@ -3,7 +3,7 @@ import EtcdMessages
 import NIOCore
 import SwiftProtobuf
 
-/// What the server says of itself and of its keys.
+/// `kvload status`.
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
@@ -43,7 +43,7 @@ struct StatusCommand: AsyncParsableCommand {
     }
 }
 
-/// One unary call, on a connection of its own.
+/// Sends one unary request on its own connection.
 final class SingleCall: Load {
     private let server: Server
     private let path: String

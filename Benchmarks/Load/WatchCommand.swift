@@ -2,14 +2,14 @@ import ArgumentParser
 import Glibc
 import NIOCore
 
-/// Many watchers of one key, or of as many keys.
+/// Many watchers, of one key or of one key each.
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
         abstract: "Many watchers of one key: how long until the last one has seen a put.",
         discussion: """
-            With --hold the watchers watch keys of their own, which nobody writes; "ready" is
-            printed when they stand, and they stay for that many seconds.
+            With --hold, each watcher watches its own idle key. "ready" is printed once all are
+            created, and they stay open for that many seconds.
             """)
 
     @OptionGroup var serverOptions: ServerOptions
@@ -23,7 +23,7 @@ struct WatchCommand: AsyncParsableCommand {
     var oneKey: Bool = false
 
     func validate() throws {
-        guard watchers > 0 else { throw ValidationError("a number of watchers is above 0") }
+        guard watchers > 0 else { throw ValidationError("--watchers must be above 0") }
     }
 
     func run() async throws {
@@ -38,7 +38,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
 }
 
-/// Opens watchers on several connections, then puts and waits for all of them, over and over.
+/// Opens watchers on several connections, then repeatedly puts and waits for every watcher's event.
 final class WatchLoad: Load {
     struct Plan: Sendable {
         var server: Server
@@ -63,7 +63,7 @@ final class WatchLoad: Load {
 
     private static let path = "/etcdserverpb.Watch/Watch"
     private static let connectionCount = 10
-    /// Watches on one stream when they are only to be there.
+    /// Watches per stream with `--hold`.
     private static let heldPerStream = 100
 
     init(_ plan: Plan, on loop: any EventLoop) {
@@ -98,7 +98,7 @@ final class WatchLoad: Load {
         let connection = connections[number % Self.connectionCount]
         let message = Requests.watch(key: plan.oneKey ? 0 : first)
         let stream = connection.openStream(Self.path, message, tag: UInt64(number))
-        guard let stream else { return fail("stream ids have run out") }
+        guard let stream else { return fail("stream IDs are exhausted") }
         for key in (first..<first + count).dropFirst() {
             connection.send(Requests.watch(key: plan.oneKey ? 0 : key), on: stream)
         }

@@ -1,7 +1,7 @@
 import EtcdWire
 import KVCore
 
-/// A map that entries are applied to, and those who watch it.
+/// A store with a watch hub, for applying entries without Raft.
 final class AppliedStore {
     private var store = Store()
     private var hub = WatchHub(revision: 1)
@@ -11,7 +11,7 @@ final class AppliedStore {
 
     struct Failure: Error {}
 
-    /// Applies a put and hands out its event.
+    /// Applies a put and publishes its event.
     func apply(_ put: [UInt8]) throws {
         index += 1
         let bytes = Envelope.encode(

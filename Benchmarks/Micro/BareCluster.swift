@@ -6,8 +6,8 @@ import TestSupport
 
 typealias ClientRequestKind = ClientRequest.Kind
 
-/// Three production replicas in one thread, on links that lose nothing and disks that do nothing:
-/// what is counted is the replicas' own.
+/// Three production replicas in one thread, with lossless links and no-op disks, so that only the
+/// replicas' allocations are counted.
 final class BareCluster {
     private final class Member {
         var replica: Replica
@@ -31,7 +31,7 @@ final class BareCluster {
                 .init(id: MemberID($0), peerURLs: ["http://n\($0)"], role: .voter)
             }, removedIDs: [])
         var settings = ReplicaSettings()
-        // Snapshots are work of their own, not of a put.
+        // Disable snapshots, whose allocations do not belong to a put.
         settings.snapshotEntries = .max
         for id in 1...Self.size {
             var disk = MemoryDisk()
@@ -60,11 +60,11 @@ final class BareCluster {
         }
         try settle()
         while leader == nil { try passTime() }
-        // Until every member has announced itself.
+        // Run until every member has published its attributes.
         for _ in 0..<100 { try passTime() }
     }
 
-    /// Makes the same call a number of times, all in one batch, and waits for the answers.
+    /// Submits a batch of identical requests, and waits for the responses.
     func call(_ kind: ClientRequestKind, _ body: [UInt8], times: Int) throws {
         guard let leader else { throw Failure(reason: "there is no leader") }
         var batch: [ClientRequest] = []
@@ -77,14 +77,14 @@ final class BareCluster {
         inbox.append((Int(leader) - 1, .requests(batch)))
         try settle()
         guard answered == times else {
-            throw Failure(reason: "\(answered) of \(times) calls were answered")
+            throw Failure(reason: "\(answered) of \(times) requests got a response")
         }
     }
 
     struct Failure: Error { let reason: String }
 
     private func passTime() throws {
-        // What is overdue is due now.
+        // Never move the clock backwards for an overdue deadline.
         now = max(now, members.map { $0.replica.nextDeadline }.reduce(.max, min))
         for member in members.indices where members[member].replica.nextDeadline <= now {
             inbox.append((member, .timer))

@@ -2,12 +2,12 @@ import ArgumentParser
 import CAllocations
 import FoundationEssentials
 
-/// A hot part, and how to run it.
+/// A hot path to measure.
 struct Part {
     let name: String
-    /// What one operation is.
+    /// Describes one operation.
     let title: String
-    /// Runs that many operations. What is prepared before is made when the part is made.
+    /// Runs this many operations. Setup happens earlier, when the part is created.
     let run: (Int) throws -> Void
 }
 
@@ -15,7 +15,7 @@ struct Part {
 struct KVMicro: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvmicro",
-        abstract: "Allocations of the hot parts for one operation, on their own.",
+        abstract: "Counts the allocations per operation of each hot path, in isolation.",
         discussion: """
             Counts are the same on every machine, however busy; times are not, so none are compared.
 
@@ -38,7 +38,7 @@ struct KVMicro: ParsableCommand {
         var isExceeded = false
         for make in Parts.all where only == nil || make.name == only {
             let part = try make.make()
-            // What is allocated once, caches and tables, isn't an operation's.
+            // Warm up first, so that one-time allocations such as caches are not counted.
             try part.run(operations)
             let before = martlet_allocations()
             try part.run(operations)

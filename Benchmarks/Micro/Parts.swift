@@ -3,7 +3,7 @@ import HTTP2
 import KVCore
 import NIOCore
 
-/// The hot parts.
+/// The measured hot paths.
 enum Parts {
     static let all: [(name: String, make: @Sendable () throws -> Part)] = [
         ("http2-unary", unary), ("replica-put", replicaPut), ("replica-range", replicaRange),

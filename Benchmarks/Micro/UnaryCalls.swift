@@ -1,8 +1,8 @@
 import HTTP2
 import NIOCore
 
-/// Unary calls on one connection, 16 in each read: a client's bytes through the server and back.
-/// The client's part is counted too; it sends and receives the same frames.
+/// Runs unary requests through the HTTP/2 client and server cores, 16 per read. The client's
+/// allocations are counted too.
 struct UnaryCalls {
     let count: Int
     private static let batch = 16
@@ -20,7 +20,7 @@ struct UnaryCalls {
         for _ in 0..<count / Self.batch {
             for _ in 0..<Self.batch {
                 guard let stream = client.engine.openStream(tag: 0) else {
-                    throw Failure(reason: "stream ids have run out")
+                    throw Failure(reason: "stream IDs are exhausted")
                 }
                 let block = blocks.block(
                     path: "/etcdserverpb.KV/Put", metadata: [], timeoutNanoseconds: nil)
@@ -36,7 +36,7 @@ struct UnaryCalls {
             answered += try finish(&client)
         }
         guard answered == count / Self.batch * Self.batch else {
-            throw Failure(reason: "\(answered) of \(count) calls were answered")
+            throw Failure(reason: "\(answered) of \(count) requests got a response")
         }
     }
 

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 package enum Ports {
-    /// Whether nobody listens on a port of this machine.
+    /// Whether a loopback port can be bound.
     package static func isFree(_ port: Int) -> Bool {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         defer { close(descriptor) }
@@ -17,7 +17,7 @@ package enum Ports {
         }
     }
 
-    /// Ports that nobody listened on a moment ago.
+    /// Returns ports that were free at the time of the call.
     package static func free(_ count: Int) throws -> [Int] {
         var sockets: [Int32] = []
         var ports: [Int] = []

@@ -1,6 +1,6 @@
 import Foundation
 
-/// Runs a program to its end, which comes by force after some time: a test fails, it never hangs.
+/// Runs a program to completion. It is killed after `limitSeconds`, so that a test cannot hang.
 package func run(
     _ program: String, _ arguments: [String], environment: [String: String] = [:],
     input: String? = nil, limitSeconds: Int = 60

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// An authority of a test's own, run with openssl in a folder that goes with it.
+/// A CA for one test, run with openssl in a temporary directory that is removed with it.
 package final class TestAuthority {
     /// A certificate and its key.
     package struct Pair {
@@ -13,7 +13,7 @@ package final class TestAuthority {
             self.key = key
         }
 
-        /// For kvctl and etcdctl.
+        /// The flags for kvctl and etcdctl.
         package var flags: [String] { ["--cert", certificate, "--key", key] }
     }
 
@@ -71,12 +71,12 @@ package final class TestAuthority {
         ]
     }
 
-    /// Makes a certificate.
+    /// Issues a certificate.
     ///
     /// - Parameters:
-    ///   - name: its common name, and that of its files.
-    ///   - hosts: as openssl writes them, like `DNS:a,IP:10.0.0.1`; none if empty.
-    ///   - days: when it begins and ends, counted from now.
+    ///   - name: the common name, which also names the files.
+    ///   - hosts: the SANs in openssl's syntax, such as `DNS:a,IP:10.0.0.1`; empty for none.
+    ///   - days: the validity period, relative to now.
     package func issue(
         _ name: String, hosts: String = "DNS:localhost,IP:127.0.0.1", days: Range<Int> = -1..<30
     ) throws -> Pair {
@@ -93,7 +93,7 @@ package final class TestAuthority {
         return pair
     }
 
-    /// Takes certificates back; returns the list's file.
+    /// Revokes certificates, and returns the path of the CRL.
     package func revoke(_ pairs: Pair...) throws -> String {
         for pair in pairs {
             try openssl(["ca", "-config", path("ca.cnf"), "-revoke", pair.certificate])

@@ -7,12 +7,12 @@ import NIOCore
 import NIOPosix
 import Testing
 
-/// Ranges of so many keys that their answers dwarf what a member may take for them.
-@Suite("Big reads", .needs(.pythonClients), .serialized)
+/// Ranges whose responses are far larger than the memory that a member may use to serve them.
+@Suite("Large range reads", .needs(.pythonClients), .serialized)
 struct BigReadTests {
-    /// Answered with 89 MB.
+    /// The response has 89 MB.
     private static let keys = 300_000
-    /// What a member may take beyond what it has, while ranges are read.
+    /// The allowed growth of a member's memory during the reads.
     private static let allowedBytes = 64 << 20
 
     /// Runs a step of the Python client against a member.
@@ -23,7 +23,7 @@ struct BigReadTests {
             PythonScript.path("large_range.py"), mode, "\(cluster.clientPorts[member])", "\(keys)",
             cluster.folder.appendingPathComponent("expected").path,
         ]
-        // On a thread of its own: it waits for the process.
+        // Detach, because waiting for the process blocks a thread.
         let result = try await Task.detached { try run(PythonScript.interpreter, arguments) }.value
         #expect(result.output == "ok\n", "\(mode): \(result.errors)")
     }
@@ -36,7 +36,7 @@ struct BigReadTests {
         return cluster
     }
 
-    /// Looks every few milliseconds; the kernel's own peak includes the loading.
+    /// Samples the resident size, because the kernel's own peak includes the initial load.
     private static func peakBytes(of process: Int32, until stop: StopFlag) async throws -> Int {
         var peak = 0
         while !stop.isSet {
@@ -47,7 +47,7 @@ struct BigReadTests {
     }
 
     @Test(
-        "of 300,000 keys are byte for byte right, take little memory and delay no put",
+        "a range of 300,000 keys is exact, uses little memory and does not delay puts",
         .needs(.curl))
     func whole() async throws {
         let cluster = try await Self.loaded(size: 1, keys: Self.keys)
@@ -70,11 +70,11 @@ struct BigReadTests {
 
     // MARK: - Slow clients
 
-    /// Answered with 3 MB, of which a stream takes 64 KiB ahead.
+    /// The response has 3 MB, and the stream's window is 64 KiB.
     private static let fewerKeys = 10_000
     private static let streamsPerClient = 50
 
-    /// A client that takes long messages, though little of them ahead.
+    /// A client that accepts large messages but has a small flow-control window.
     private static func patientClient(_ cluster: ProcessCluster, _ member: Int) async throws
         -> RawClient
     {
@@ -84,7 +84,7 @@ struct BigReadTests {
         limits.streamReceiveWindowBytes = 65_535
         limits.connectionReceiveWindowBytes = 1 << 20
         let client = try await RawClient.connect(port: cluster.clientPorts[member], limits: limits)
-        // The connection is up when this is answered.
+        // Wait until the connection is established.
         _ = try await client.status()
         return client
     }
@@ -98,7 +98,7 @@ struct BigReadTests {
         return message
     }
 
-    /// Asks for all keys and doesn't wait for the answer.
+    /// Requests all keys without waiting for the response.
     private static func ask(_ client: RawClient) async throws -> GRPCClientStream {
         let stream = client.connection.openStream(
             GRPCRequest(path: RPCMethod.range.path, timeoutNanoseconds: 60_000_000_000))
@@ -125,7 +125,7 @@ struct BigReadTests {
         #expect(end == nil)
     }
 
-    @Test("of clients that don't read hold little, however many, and end when the clients read")
+    @Test("many stalled readers hold little memory, and their ranges complete when they resume")
     func slow() async throws {
         let cluster = try await Self.loaded(size: 1, keys: Self.fewerKeys)
         let quick = try await Self.patientClient(cluster, 0)
@@ -141,14 +141,15 @@ struct BigReadTests {
                 streams[streams.count - 1].append(try await Self.ask(client))
             }
         }
-        // Read in turn with all others: when it is complete, the others have all they can have.
+        // Ranges are served round robin, so when this one completes the stalled ones have filled
+        // their windows.
         try await Self.expectEverything(try await Self.ask(quick))
         let stalled = try cluster.residentBytes(0)
         #expect(
             stalled < before + Self.allowedBytes,
             "\(before >> 20) MiB before, \(stalled >> 20) MiB with \(3 * Self.streamsPerClient)")
 
-        // They get the map as it was when they asked.
+        // The stalled readers must see the revision at which their requests started.
         _ = try await quick.put("large/000000", "new")
         try await Self.setReading(clients[0], true)
         for stream in streams[0] { try await Self.expectEverything(stream) }
@@ -163,7 +164,7 @@ struct BigReadTests {
         for client in [quick, clients[0], clients[2]] { await client.connection.close() }
     }
 
-    @Test("that were begun are finished by a member that is told to stop")
+    @Test("a member that shuts down finishes the ranges in progress")
     func shutdown() async throws {
         let cluster = try await Self.loaded(size: 3, keys: Self.fewerKeys)
         let client = try await Self.patientClient(cluster, 2)
@@ -171,7 +172,7 @@ struct BigReadTests {
         try await Self.expectEverything(stream)
         try await Self.setReading(client, false)
         let slow = try await Self.ask(client)
-        // Behind it on the same member; when it is answered, the slow one has begun.
+        // A later range on the same member: once it completes, the slow one has started.
         let other = try await Self.patientClient(cluster, 2)
         try await Self.expectEverything(try await Self.ask(other))
         kill(try cluster.processIdentifier(2), SIGTERM)

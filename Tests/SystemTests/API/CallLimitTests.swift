@@ -7,10 +7,10 @@ import Testing
 
 @testable import KVServer
 
-/// What keeps one client from taking what all others need.
-@Suite("Limits of calls", .serialized)
+/// Rate limits that keep one client from starving the others.
+@Suite("Request rate limits", .serialized)
 struct CallLimitTests {
-    @Test("a bucket fills again with time, and forgets who has been away")
+    @Test("a token bucket refills over time, and idle buckets are evicted")
     func buckets() {
         var buckets = TokenBuckets<Int>(rate: 10)
         let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
@@ -26,7 +26,7 @@ struct CallLimitTests {
         #expect(buckets.count < 2_100)
     }
 
-    /// How many of a hundred calls at the same time were served, and what the others were told.
+    /// Sends 100 concurrent puts. Returns how many succeeded, and the errors of the others.
     private func burst(_ client: RawClient) async throws -> (served: Int, refusals: Set<String>) {
         try await withThrowingTaskGroup(of: String?.self) { group in
             for _ in 0..<100 {
@@ -45,7 +45,7 @@ struct CallLimitTests {
         }
     }
 
-    @Test("a connection that calls too often is told so, and others don't notice")
+    @Test("a connection over its rate limit is rejected without affecting other connections")
     func connections() async throws {
         let cluster = try ProcessCluster(
             size: 1, extraArguments: ["--connection-rate-limit", "20"])
@@ -54,7 +54,7 @@ struct CallLimitTests {
         let eager = try await RawClient.connect(port: cluster.clientPorts[0])
         let other = try await RawClient.connect(port: cluster.clientPorts[0])
         let (served, refusals) = try await burst(eager)
-        // Those of the first moment, and what came in while the burst lasted.
+        // The initial burst, plus the tokens that were added during it.
         #expect(served >= 20 && served < 100)
         #expect(refusals == ["resourceExhausted etcdserver: too many requests"])
         #expect(try await other.put("k", "v") > 0)
@@ -68,7 +68,7 @@ struct CallLimitTests {
         #expect(statuses.prefix(20).allSatisfy { $0 == 200 })
     }
 
-    @Test("a user is limited on all connections together", .needs(.curl))
+    @Test("a user's rate limit applies across all connections", .needs(.curl))
     func users() async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: ["--user-rate-limit", "20"])
         try cluster.startAll()
@@ -99,7 +99,7 @@ struct CallLimitTests {
         #expect(served >= 20)
     }
 
-    @Test("under more calls than it can serve a member answers probes, and leads on", .needs(.curl))
+    @Test("an overloaded cluster responds to health probes and keeps its leader", .needs(.curl))
     func overload() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -117,7 +117,7 @@ struct CallLimitTests {
                             calls.addTask {
                                 var count = 0
                                 while !stop.isSet {
-                                    // A refusal is an answer as well.
+                                    // Rejections are expected under overload.
                                     _ = try? await client.put("\(connection)/\(lane)", value)
                                     count += 1
                                 }

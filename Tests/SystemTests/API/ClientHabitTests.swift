@@ -5,7 +5,7 @@ import Foundation
 import HTTP2
 import Testing
 
-/// What clients of etcd expect of a server while members come and go.
+/// The behaviour that etcd clients rely on during elections and restarts.
 @Suite("Clients through elections and planned stops", .serialized)
 struct ClientHabitTests {
     private static func startedCluster(
@@ -29,7 +29,7 @@ struct ClientHabitTests {
 
     private struct NoLeader: Error {}
 
-    /// A watch that wants to be told when there is no leader.
+    /// Opens a watch with the `hasleader` metadata, which fails if there is no leader.
     private static func watch(_ client: RawClient, _ key: String) async throws -> GRPCClientStream {
         let stream = client.connection.openStream(
             GRPCRequest(path: RPCMethod.watch.path, metadata: [("hasleader", "true")]))
@@ -40,9 +40,9 @@ struct ClientHabitTests {
         return stream
     }
 
-    @Test("watches that want a leader live through an election, old ones and new ones")
+    @Test("existing and new require-leader watches survive an election")
     func election() async throws {
-        // With this timeout an election that isn't helped by evidence takes a while.
+        // With this timeout, an election that waits for it would be noticeably slow.
         let cluster = try await Self.startedCluster(extraArguments: ["--election-timeout", "3000"])
         let leader = try await Self.position(ofLeaderOf: cluster)
         let client = try await RawClient.connect(port: cluster.clientPorts[(leader + 1) % 3])
@@ -60,7 +60,9 @@ struct ClientHabitTests {
         await client.connection.close()
     }
 
-    @Test("without a majority new ones are refused after an election timeout, old ones after three")
+    @Test(
+        "without a quorum, new require-leader watches fail after one election timeout and existing ones after three"
+    )
     func lostMajority() async throws {
         let cluster = try await Self.startedCluster()
         let leader = try await Self.position(ofLeaderOf: cluster)
@@ -70,9 +72,9 @@ struct ClientHabitTests {
         let lost = ContinuousClock.now
         cluster.kill9(leader)
         cluster.kill9((leader + 2) % 3)
-        try await eventually("a new watch is refused") {
+        try await eventually("a new watch is rejected") {
             do {
-                // It may be refused before it has said what it wants.
+                // The rejection can arrive before the create request is sent.
                 let new = try await Self.watch(client, "k")
                 defer { new.cancel() }
                 _ = try await new.receive()
@@ -88,14 +90,14 @@ struct ClientHabitTests {
         await client.connection.close()
     }
 
-    @Test("a planned stop of the leader costs no write at another member")
+    @Test("a graceful shutdown of the leader fails no write at another member")
     func plannedStop() async throws {
         let cluster = try await Self.startedCluster()
         let leader = try await Self.position(ofLeaderOf: cluster)
         let client = try await RawClient.connect(port: cluster.clientPorts[(leader + 1) % 3])
         let stopped = Task.detached { cluster.terminate(leader) }
         try await withThrowingTaskGroup(of: Int64.self) { group in
-            // So many at once that some are on their way whenever leadership changes hands.
+            // Use enough concurrency that some writes are in flight during the transfer.
             for number in 0..<64 {
                 group.addTask {
                     var revision: Int64 = 0
@@ -112,13 +114,13 @@ struct ClientHabitTests {
     }
 
     @Test(
-        "a call may end apart from its message", .needs(.curl),
+        "END_STREAM can arrive in a separate frame after the message", .needs(.curl),
         arguments: [RPCMethod.authStatus, .checkValues, .range, .status, .leader])
     func separateEnd(method: RPCMethod) async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        // curl says that a body of unknown length has ended when there is no more of it.
+        // For a body of unknown length, curl sends END_STREAM in a separate frame.
         let url = "http://127.0.0.1:\(cluster.clientPorts[0])\(method.path)"
         let answer = try run(
             "curl",
@@ -131,7 +133,7 @@ struct ClientHabitTests {
         #expect(!answer.output.contains("unexpected EOF"), "\(answer.output)")
     }
 
-    @Test("a transaction that only reads, and that serializably, needs no leader")
+    @Test("a read-only serializable transaction needs no leader")
     func serializableTransaction() async throws {
         let cluster = try await Self.startedCluster()
         let client = try await RawClient.connect(port: cluster.clientPorts[0])

@@ -6,7 +6,8 @@ import HTTP2
 import SwiftProtobuf
 import Testing
 
-/// `v3lockpb.Lock` and `v3electionpb.Election` against real members, as clients of etcd's call them.
+/// Tests `v3lockpb.Lock` and `v3electionpb.Election` against real members, as etcd clients use
+/// them.
 @Suite("Locks and elections", .serialized)
 struct CoordinationTests {
     private func started(size: Int = 1) async throws -> ProcessCluster {
@@ -16,7 +17,7 @@ struct CoordinationTests {
         return cluster
     }
 
-    /// The call fails with just this text.
+    /// Expects the request to fail with exactly this message.
     private func expectFailure(_ text: String, _ call: () async throws -> Void) async throws {
         do {
             try await call()
@@ -28,7 +29,7 @@ struct CoordinationTests {
 
     // MARK: - Locks
 
-    @Test("a lock goes from one to the next in the order in which they came, also across members")
+    @Test("waiters acquire a lock in FIFO order, across members")
     func order() async throws {
         let cluster = try await started(size: 3)
         let clients = try await cluster.clients()
@@ -44,8 +45,8 @@ struct CoordinationTests {
                     await order.append(number)
                     try await client.unlock(key)
                 })
-            // Each has its place before the next comes.
-            try await eventually("waiter \(number) stands in the queue") {
+            // Wait until this waiter is queued before starting the next.
+            try await eventually("waiter \(number) is queued") {
                 try await clients[0].all(prefix: "job/").count == number + 1
             }
         }
@@ -61,7 +62,7 @@ struct CoordinationTests {
         func append(_ number: Int) { numbers.append(number) }
     }
 
-    @Test("a lock is free when its holder's lease ends")
+    @Test("a lock is released when its holder's lease expires")
     func leaseEnds() async throws {
         let cluster = try await started()
         let client = try await cluster.clients()[0]
@@ -73,7 +74,7 @@ struct CoordinationTests {
         #expect(ContinuousClock.now - granted > .seconds(1))
     }
 
-    @Test("who goes away, or has waited long enough, keeps nobody waiting")
+    @Test("a waiter that disconnects or times out leaves the queue")
     func givenUp() async throws {
         let cluster = try await started()
         let clients = [
@@ -81,7 +82,7 @@ struct CoordinationTests {
             try await cluster.clients()[0],
         ]
         let held = try await clients[0].lock("job", lease: try await clients[0].grant())
-        // Leases that live on: it isn't their end that clears the way.
+        // These leases stay alive, so their expiry cannot be what clears the queue.
         let leases = [try await clients[0].grant(), try await clients[0].grant()]
         async let left = clients[1].lock("job", lease: leases[0])
         try await eventually("it waits") { try await clients[0].all(prefix: "job/").count == 2 }
@@ -89,7 +90,7 @@ struct CoordinationTests {
         _ = try? await left
         do {
             _ = try await clients[2].lock("job", lease: leases[1], timeoutMilliseconds: 200)
-            Issue.record("there was no lock to be had")
+            Issue.record("acquired a lock that was held")
         } catch let error as GRPCCallError {
             #expect(error.status.code == .deadlineExceeded)
         }
@@ -100,7 +101,7 @@ struct CoordinationTests {
         _ = try await clients[2].lock("job", lease: try await clients[2].grant())
     }
 
-    @Test("who asks again with the same lease, elsewhere, keeps the place that it had")
+    @Test("a waiter that retries at another member with the same lease keeps its position")
     func comesBack() async throws {
         let cluster = try await started(size: 3)
         let clients = try await cluster.clients()
@@ -116,17 +117,17 @@ struct CoordinationTests {
             try await clients[0].all(prefix: "job/").count == 3
         }
         let again = Task { try await clients[2].lock("job", lease: lease) }
-        try await eventually("it asked again") { try await clients[0].version(of: key) == 2 }
+        try await eventually("the retry has arrived") { try await clients[0].version(of: key) == 2 }
         await clients[1].connection.close()
         _ = try? await lost.value
         try await clients[0].unlock(held.key)
-        // The first call's end didn't take the place away.
+        // Cancelling the first request did not remove the key.
         #expect(try await again.value.key == Data(key.utf8))
         try await clients[2].unlock(Data(key.utf8))
         _ = try await later.value
     }
 
-    @Test("without a lease it gets one of a minute, and with a dead one an error")
+    @Test("a lock without a lease gets one of 60 seconds, and an unknown lease is an error")
     func leases() async throws {
         let cluster = try await started()
         let client = try await cluster.clients()[0]
@@ -152,7 +153,7 @@ struct CoordinationTests {
 
     // MARK: - Elections
 
-    @Test("a leader is elected, speaks, resigns, and is followed by the next")
+    @Test("a leader is elected, proclaims a value and resigns, and the next candidate takes over")
     func election() async throws {
         let cluster = try await started(size: 3)
         let clients = try await cluster.clients()
@@ -187,7 +188,7 @@ struct CoordinationTests {
         try await expectFailure("election: not leader") {
             try await clients[0].proclaim("still me", first)
         }
-        // Of one that doesn't lead any more that is no error, nor does it cost the present leader anything.
+        // Resigning again is not an error, and does not affect the current leader.
         try await clients[0].resign(first)
         #expect(try await clients[0].leader("e").kv.value == Data("two".utf8))
         observer.cancel()
@@ -204,7 +205,7 @@ struct CoordinationTests {
         #expect(try await client.leader("e").kv.value == Data("first".utf8))
     }
 
-    @Test("over JSON, too", .needs(.curl))
+    @Test("locks and elections work through the JSON gateway", .needs(.curl))
     func json() async throws {
         let cluster = try await started()
         let address = "http://127.0.0.1:\(cluster.clientPorts[0])/v3"
@@ -220,7 +221,7 @@ struct CoordinationTests {
         #expect(none.contains("election: no leader"), "\(none)")
     }
 
-    @Test("etcdctl stands in the same queue", .needs(.etcdctl))
+    @Test("etcdctl lock waits in the same queue", .needs(.etcdctl))
     func etcdctl() async throws {
         let cluster = try await started()
         let client = try await cluster.clients()[0]

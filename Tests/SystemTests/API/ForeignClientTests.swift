@@ -2,7 +2,7 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Clients that we didn't write, unmodified, against a live cluster of three.
+/// Runs unmodified third-party clients against a three-member cluster.
 @Suite("Foreign clients", .serialized)
 struct ForeignClientTests {
     private func startedCluster() async throws -> ProcessCluster {
@@ -12,7 +12,7 @@ struct ForeignClientTests {
         return cluster
     }
 
-    /// Runs a script against a member. The messages of etcd3 need protobuf without its C part.
+    /// Runs a script against a member. The etcd3 package needs the pure-Python protobuf.
     private func expectOK(_ script: String, _ cluster: ProcessCluster, _ member: Int) throws {
         let result = try run(
             PythonScript.interpreter,
@@ -21,32 +21,37 @@ struct ForeignClientTests {
         #expect(result.output == "ok\n", "\(result.errors)")
     }
 
-    @Test("the Python package etcd3, through each member", .needs(.pythonClients), arguments: 0..<3)
+    @Test(
+        "the Python package etcd3 works through each member", .needs(.pythonClients),
+        arguments: 0..<3)
     func pythonEtcd3(member: Int) async throws {
         let cluster = try await startedCluster()
         try expectOK("etcd3_walkthrough.py", cluster, member)
     }
 
     @Test(
-        "the Python package etcd3gw, through each member", .needs(.pythonClients), arguments: 0..<3)
+        "the Python package etcd3gw works through each member", .needs(.pythonClients),
+        arguments: 0..<3)
     func pythonEtcd3GW(member: Int) async throws {
         let cluster = try await startedCluster()
         try expectOK("etcd3gw_walkthrough.py", cluster, member)
     }
 
-    @Test("Patroni's store, with two of its nodes", .needs(.pythonClients))
+    @Test("Patroni's etcd3 store works with two Patroni nodes", .needs(.pythonClients))
     func patroni() async throws {
         let cluster = try await startedCluster()
         try expectOK("patroni_store.py", cluster, 2)
     }
 
-    @Test("requests as the gateway APISIX sends them", .needs(.pythonClients))
+    @Test("requests in the form that APISIX sends are served", .needs(.pythonClients))
     func apisix() async throws {
         let cluster = try await startedCluster()
         try expectOK("apisix_habits.py", cluster, 0)
     }
 
-    @Test("the Python package websocket-client, on the gateway's streams", .needs(.pythonClients))
+    @Test(
+        "the Python package websocket-client works with the gateway's streams",
+        .needs(.pythonClients))
     func webSocket() async throws {
         let cluster = try await startedCluster()
         try expectOK("websocket_streams.py", cluster, 1)
@@ -58,14 +63,14 @@ struct ForeignClientTests {
         try expectOK("large_watch_message.py", cluster, 1)
     }
 
-    @Test("grpcio sees every code and text", .needs(.pythonClients), arguments: 0..<3)
+    @Test("grpcio receives every status code and message", .needs(.pythonClients), arguments: 0..<3)
     func grpcio(member: Int) async throws {
         let cluster = try await startedCluster()
         try expectOK("grpcio_errors.py", cluster, member)
     }
 
     @Test(
-        "grpcio, used as generated clients and service meshes do", .needs(.pythonClients),
+        "grpcio works as generated clients and service meshes use it", .needs(.pythonClients),
         arguments: 0..<3)
     func grpcioHabits(member: Int) async throws {
         let cluster = try await startedCluster()
@@ -73,7 +78,7 @@ struct ForeignClientTests {
     }
 
     @Test(
-        "etcdctl: put, get, delete, transaction, lease, watch, status, snapshot", .needs(.etcdctl))
+        "etcdctl's key, transaction, lease, status and snapshot commands work", .needs(.etcdctl))
     func etcdctl() async throws {
         let cluster = try await startedCluster()
         let endpoints = cluster.clientPorts.map { "127.0.0.1:\($0)" }
@@ -119,8 +124,8 @@ struct ForeignClientTests {
             "endpoint", "status", "--cluster", "-w", "json")
         #expect(status.components(separatedBy: "\"Endpoint\"").count == 4)
         #expect(try ctl("endpoint", "hashkv", "--cluster").split(separator: "\n").count == 3)
-        // A hash is of what the member itself has applied: a follower that nobody asks learns of
-        // the last commit with a heartbeat. One that answers this has applied it.
+        // A hash covers only what the member has applied, and an idle follower learns of the last
+        // commit with the next heartbeat. A linearizable read makes it apply that commit.
         for endpoint in endpoints { #expect(try ctl("get", "service", on: endpoint) == "") }
         let hashes = Set(
             try ctl("endpoint", "hashkv", "--cluster").split(separator: "\n")
@@ -130,7 +135,7 @@ struct ForeignClientTests {
         let file = cluster.folder.appendingPathComponent("snapshot").path
         try ctl("snapshot", "save", file)
         let size = try FileManager.default.attributesOfItem(atPath: file)[.size] as? Int
-        // Whole sectors and a SHA-256 behind them: that is how etcd's tools know it is complete.
+        // etcd's tools recognize a complete snapshot by whole sectors and a trailing SHA-256.
         #expect(try #require(size) % 512 == 32)
         let revision = try ctl("get", "service", "-w", "json")
         #expect(revision.contains("\"revision\""))
@@ -150,7 +155,7 @@ struct ForeignClientTests {
         watch.standardOutput = output
         watch.standardError = FileHandle.nullDevice
         try watch.run()
-        // The watch is there when a change of ours shows; puts go on until then.
+        // The watch starts at an unknown time, so keep writing until it prints an event.
         let client = try await RawClient.connect(port: cluster.clientPorts[1])
         let reader = Task.detached { () -> String in
             var text = ""
@@ -164,10 +169,9 @@ struct ForeignClientTests {
         let writer = Task {
             for number in 0..<200 where !Task.isCancelled {
                 _ = try await client.put("config/x", "\(number)")
-                // Written again until the watch, which begins at its own time, has seen one.
                 try await Task.sleep(for: .milliseconds(50))
             }
-            watch.terminate()  // Ends the reader when nothing was ever seen.
+            watch.terminate()  // Unblocks the reader if no event arrived.
         }
         let seen = await reader.value
         writer.cancel()
@@ -176,7 +180,7 @@ struct ForeignClientTests {
         watch.waitUntilExit()
     }
 
-    @Test("h2load: every put arrives", .needs(.h2load))
+    @Test("every put that h2load sends is applied", .needs(.h2load))
     func h2load() async throws {
         let cluster = try await startedCluster()
         var message: [UInt8] = [0x0a, 4] + Array("load".utf8) + [0x12, 3] + Array("abc".utf8)
@@ -191,7 +195,7 @@ struct ForeignClientTests {
                 "http://127.0.0.1:\(cluster.clientPorts[2])/etcdserverpb.KV/Put",
             ])
         #expect(result.output.contains("4000 succeeded, 0 failed, 0 errored, 0 timeout"))
-        // h2load doesn't look at grpc-status: the key's version does.
+        // h2load ignores grpc-status, so check the key's version.
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         #expect(try await client.version(of: "load") == 4_000)
     }

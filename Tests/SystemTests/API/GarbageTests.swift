@@ -7,8 +7,7 @@ import Testing
 
 @testable import KVServer
 
-/// Bytes that no client and no member sends: the connection that brings them ends, with a line in
-/// the log, and nobody else notices.
+/// Invalid bytes close only the connection that sent them, and are logged.
 @Suite("Garbage on the wire")
 struct GarbageTests {
     /// Sends bytes and waits until the other side has closed the connection.
@@ -23,12 +22,12 @@ struct GarbageTests {
         patience.cancel()
     }
 
-    /// A frame between members.
+    /// Wraps a payload in a peer protocol frame.
     private func framed(_ payload: [UInt8]) -> [UInt8] {
         Array(PeerFraming.frame(payload).readableBytesView)
     }
 
-    @Test("neither kills a member nor disturbs another connection")
+    @Test("garbage on a client or peer port neither crashes a member nor affects other connections")
     func garbage() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -43,7 +42,7 @@ struct GarbageTests {
             try await send(
                 preface + emptySettings + noise.bytes(5_000), port: cluster.clientPorts[0])
             try await send(noise.bytes(5_000), port: cluster.peerPorts[0])
-            // A frame that verifies but is no hello.
+            // A frame with a valid checksum that is not a hello.
             try await send(framed(noise.bytes(40)), port: cluster.peerPorts[0])
             _ = try await bystander.put("round", "\(round)")
         }
@@ -54,7 +53,9 @@ struct GarbageTests {
         #expect(log.contains("closing a peer connection"))
     }
 
-    @Test("a peer of another protocol version is refused by name", arguments: [1, 3] as [UInt16])
+    @Test(
+        "a peer with another protocol version is rejected, and the log names both versions",
+        arguments: [1, 3] as [UInt16])
     func otherPeerProtocol(version: UInt16) async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()

@@ -4,7 +4,8 @@ import Testing
 
 @Suite("HTTP routes over HTTP/2", .needs(.curl, .h2load, .openssl))
 struct GatewayHTTP2Tests {
-    @Test("large bodies, flow control, errors and cancelled watches")
+    @Test(
+        "the gateway handles large bodies, flow control, errors and cancelled watches over HTTP/2")
     func gateway() async throws {
         let authority = try TestAuthority()
         let member = try TLSTests.Member(authority)

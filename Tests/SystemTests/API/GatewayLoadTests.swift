@@ -5,8 +5,8 @@ import Testing
 
 @testable import KVServer
 
-/// Clients of the JSON gateway that are slow, many, or gone.
-@Suite("JSON over HTTP, under strain", .serialized)
+/// JSON gateway clients that are slow, numerous or disconnected.
+@Suite("The JSON gateway under load", .serialized)
 struct GatewayLoadTests {
     private static let valueBytes = 100_000
 
@@ -26,14 +26,14 @@ struct GatewayLoadTests {
     private static func openSockets(_ cluster: ProcessCluster) throws -> Int {
         let folder = "/proc/\(try cluster.processIdentifier(0))/fd"
         return try FileManager.default.contentsOfDirectory(atPath: folder).filter { name in
-            // A file may have been closed meanwhile.
+            // A descriptor may have been closed since the listing.
             let target = try? FileManager.default.destinationOfSymbolicLink(
                 atPath: "\(folder)/\(name)")
             return target?.hasPrefix("socket:") ?? false
         }.count
     }
 
-    @Test("slow watchers cost little, and get everything in order once they read")
+    @Test("slow watchers use little memory, and receive all events in order when they resume")
     func slowWatchers() async throws {
         let puts = 200
         let withoutWatchers: Int
@@ -74,7 +74,7 @@ struct GatewayLoadTests {
         for watcher in watchers { await watcher.close() }
     }
 
-    @Test("a range too large for the loop is the same as a small one, and waits for its reader")
+    @Test("a range too large for the event loop is correct, and is streamed at the reader's pace")
     func largeRange() async throws {
         let (cluster, client) = try await Self.lone()
         try await concurrently(0..<400, width: 16) { number in
@@ -88,7 +88,7 @@ struct GatewayLoadTests {
         let reader = try await GatewayClient.connect(port: cluster.clientPorts[0])
         try await reader.channel.setOption(.autoRead, value: false).get()
         try await reader.send("/v3/kv/range", range)
-        // Others are served meanwhile, and the range isn't gathered for its reader.
+        // Other clients are served meanwhile, and the response is not buffered.
         for _ in 0..<200 { _ = try await client.put("other", "x") }
         #expect(try cluster.residentBytes(0) < before + 16 << 20)
         try await reader.channel.setOption(.autoRead, value: true).get()
@@ -102,7 +102,7 @@ struct GatewayLoadTests {
         await reader.close()
     }
 
-    @Test("a client that doesn't read gets no second answer before the first") func pipelined()
+    @Test("pipelined requests of a stalled client are not buffered") func pipelined()
         async throws
     {
         let (cluster, client) = try await Self.lone()
@@ -116,7 +116,7 @@ struct GatewayLoadTests {
         let count = 120
         for _ in 0..<count { try await reader.send("/v3/kv/range", range) }
         for _ in 0..<200 { _ = try await client.put("other", "x") }
-        // All answers together have 32 MB.
+        // All responses together have 32 MB.
         #expect(try cluster.residentBytes(0) < before + 12 << 20)
         try await reader.channel.setOption(.autoRead, value: true).get()
         for _ in 0..<count {
@@ -126,9 +126,11 @@ struct GatewayLoadTests {
         await reader.close()
     }
 
-    @Test("who leaves a silent watch is noticed at once") func leavers() async throws {
+    @Test("the socket of an idle watch is closed as soon as its client disconnects") func leavers()
+        async throws
+    {
         let (cluster, client) = try await Self.lone()
-        // The server has the client's own connection only when it answers there.
+        // Wait for a response, so that the count includes this client's own socket.
         _ = try await client.put("a", "0")
         let before = try Self.openSockets(cluster)
         for _ in 0..<50 {
@@ -143,14 +145,14 @@ struct GatewayLoadTests {
         _ = try await client.put("a", "1")
     }
 
-    @Test("a thousand connections with nothing to say, and endless bodies, disturb nobody")
+    @Test("a thousand idle connections and an oversized body do not affect other clients")
     func idlersAndEndlessBodies() async throws {
         let (cluster, client) = try await Self.lone()
         let before = try cluster.residentBytes(0)
         var idlers: [GatewayClient] = []
         for number in 0..<1_000 {
             let idler = try await GatewayClient.connect(port: cluster.clientPorts[0])
-            // Some have begun a request, and some had an answer.
+            // Some connections have a partial request, and some a completed one.
             if number % 3 == 0 {
                 try await idler.send("/v3/kv/put", "{\"key\":\"", announcing: 1_000)
             }

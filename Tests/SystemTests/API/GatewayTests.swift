@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVServer
 
-/// The JSON gateway of real members, asked by curl and by a client of ours.
+/// Tests the JSON gateway of real members with curl and with our own client.
 @Suite("JSON over HTTP", .serialized)
 struct GatewayTests {
     private static func lone(_ arguments: [String] = []) async throws -> ProcessCluster {
@@ -15,7 +15,7 @@ struct GatewayTests {
         return cluster
     }
 
-    /// What curl prints for a call, with what differs from run to run left out.
+    /// Returns curl's output, with each response header reduced to its revision.
     private func curl(
         _ cluster: ProcessCluster, _ path: String, _ body: String, _ options: String...
     ) throws -> String {
@@ -26,7 +26,7 @@ struct GatewayTests {
         return result.output.replacing(header) { "r\($0.1)" }
     }
 
-    @Test("curl: what keys, transactions and leases answer, to the letter", .needs(.curl))
+    @Test("key, transaction and lease responses match byte for byte", .needs(.curl))
     func curl() async throws {
         let cluster = try await Self.lone()
         let pair = { "{\"key\":\"\(base64($0))\",\"value\":\"\(base64($1))\"}" }
@@ -44,8 +44,8 @@ struct GatewayTests {
                 "value":"Mg=="}],"count":"1"}
                 """)
         #expect(try curl(cluster, "/v3/kv/range", "{\"key\":\"Yg==\"}") == "{r3}")
-        // As Patroni asks: a compare without `result` is for equality, and one transaction is in
-        // another.
+        // As Patroni sends it: a comparison without `result` means equality, and transactions are
+        // nested.
         let txn = """
             {"compare":[{"key":"YQ==","target":"CREATE","create_revision":"0"}],"failure":[
             {"request_txn":{"compare":[{"key":"YQ==","target":"VALUE","value":"Mg=="}],
@@ -75,21 +75,21 @@ struct GatewayTests {
         let lines = answer.split(separator: "\r\n", omittingEmptySubsequences: false)
         #expect(lines.first == "HTTP/1.1 200 OK")
         let body = lines.drop { !$0.isEmpty }.dropFirst()
-        // Each size stands in front of its line.
+        // Each chunk's size precedes its line.
         #expect(body.count == 7, "\(answer)")
         #expect(Array(body)[1] == "{\"result\":{r1,\"ID\":\"1\"}}\n")
         #expect(Array(body)[3] == "{\"result\":{r1,\"ID\":\"2\"}}\n")
         #expect(Array(body)[4] == "0")
     }
 
-    @Test("every method answers as over gRPC") func methods() async throws {
+    @Test("every method responds as it does over gRPC") func methods() async throws {
         let cluster = try await Self.lone()
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         let grpc = try await RawClient.connect(port: cluster.clientPorts[0])
-        // Only the first one succeeds that asks for nothing.
+        // Only the first empty compaction request succeeds, so use that one up.
         try await grpc.compact(revision: 0)
         var codes: [Int: Int] = [:]
-        // The second one to ask for a lock would wait for the first.
+        // Skip these, because a second lock request would wait for the first.
         let waiting: [RPCMethod] = [.lock, .campaign]
         for method in RPCMethod.allCases
         where !method.isServerStreaming && !waiting.contains(method) {
@@ -114,7 +114,7 @@ struct GatewayTests {
     }
 
     @Test(
-        "a bad request is told what is wrong with it", .needs(.curl),
+        "an invalid request gets an error that explains the cause", .needs(.curl),
         arguments: [
             ("/v3/kv/range", "{\"key\":", 400, 3, "key: a value is missing at the end"),
             ("/v3/kv/range", "{\"key\":\"#\"}", 400, 3, "key: this isn't base64 (byte 7"),
@@ -141,7 +141,7 @@ struct GatewayTests {
         await client.close()
     }
 
-    @Test("where there is more to say than etcd's text, the details do", .needs(.curl))
+    @Test("the error details carry the explanation that etcd's message lacks", .needs(.curl))
     func details() async throws {
         let cluster = try await Self.lone()
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
@@ -158,7 +158,8 @@ struct GatewayTests {
         await client.close()
     }
 
-    @Test("streams tell errors as streams do", .needs(.curl)) func streamErrors() async throws {
+    @Test("streaming methods report errors in the stream error format", .needs(.curl))
+    func streamErrors() async throws {
         let cluster = try await Self.lone()
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         for (path, body, http, code) in [
@@ -173,7 +174,7 @@ struct GatewayTests {
         await client.close()
     }
 
-    @Test("one request can open several watches; compacted and refused ones say so")
+    @Test("one request can create several watches, and compacted or rejected ones are reported")
     func watches() async throws {
         let cluster = try await Self.lone()
         let port = cluster.clientPorts[0]
@@ -208,7 +209,7 @@ struct GatewayTests {
         #expect(canceled["watch_id"] as? String == "9")
         #expect(canceled["compact_revision"] as? String == "4")
         #expect(refused["watch_id"] as? String == "-1")
-        // The watches outlive the request, which has ended long ago.
+        // The watches continue after the request body has ended.
         _ = try await writer.put("b", "1")
         let answer = try await client.result()
         let event = try #require((answer["events"] as? [GatewayClient.Object])?.first)
@@ -217,7 +218,8 @@ struct GatewayTests {
         await client.close()
     }
 
-    @Test("a member that stops ends its watches, and says why") func stopping() async throws {
+    @Test("a member that shuts down ends its watches with the reason") func stopping() async throws
+    {
         let cluster = try await Self.lone()
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         try await client.send("/v3/watch", "{\"create_request\":{\"key\":\"YQ==\"}}")
@@ -232,7 +234,7 @@ struct GatewayTests {
     }
 
     @Test(
-        "without a leader those who ask for one are refused, and others wait as long as they say",
+        "without a leader, require-leader streams are rejected and other requests honour their timeout",
         .needs(.curl))
     func noLeader() async throws {
         let cluster = try ProcessCluster(
@@ -244,7 +246,7 @@ struct GatewayTests {
                 "curl", ["-sS", "-m", "10", "-H", header, url + path, "-d", "{\"ID\":1}"]
             ).output
         }
-        try await eventually("a stream is refused") {
+        try await eventually("a stream is rejected") {
             try answer("/v3/lease/keepalive", "Grpc-Metadata-hasleader: true")
                 .contains(
                     "{\"error\":{\"grpc_code\":14,\"http_code\":503,\"message\":\"etcdserver: no l")
@@ -253,7 +255,9 @@ struct GatewayTests {
         #expect(late.contains("\"code\":4") || late.contains("\"code\":14"), "\(late)")
     }
 
-    @Test("a member that is told to has no gateway", .needs(.curl)) func disabled() async throws {
+    @Test("--enable-grpc-gateway=false disables the gateway", .needs(.curl)) func disabled()
+        async throws
+    {
         let cluster = try await Self.lone(["--enable-grpc-gateway=false"])
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         let answer = try await client.call("/v3/kv/range", "{\"key\":\"YQ==\"}")

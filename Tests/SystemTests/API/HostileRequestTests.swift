@@ -4,12 +4,12 @@ import NIOCore
 import NIOPosix
 import Testing
 
-/// Clients that ask for too much, or too often.
+/// Oversized requests and HTTP/2 frame floods.
 @Suite("Hostile requests", .serialized)
 struct HostileRequestTests {
     private static let maxRequestBytes = 1_572_864
 
-    /// A put whose message has exactly so many bytes.
+    /// A put whose encoded message has exactly this size.
     private static func put(messageBytes: Int) -> [UInt8] {
         var request = PutRequest()
         request.key = Array("k".utf8)[...]
@@ -23,7 +23,7 @@ struct HostileRequestTests {
         return message
     }
 
-    @Test("a request of the largest size is served, one byte more is refused with etcd's text")
+    @Test("a request at the size limit is served, and one byte more is rejected with etcd's error")
     func tooLarge() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -43,7 +43,7 @@ struct HostileRequestTests {
                 _ = try await client.call(.put, Self.put(messageBytes: 4 << 20))
             }
             #expect(huge?.status.code == .resourceExhausted)
-            // The connection goes on.
+            // The connection is still usable.
             #expect(try await client.version(of: "k") > 0)
             await client.connection.close()
         }
@@ -69,7 +69,7 @@ struct HostileRequestTests {
         return (0..<count).flatMap { _ in one }
     }
 
-    /// Requests that are reset as soon as they are made.
+    /// Requests that are each reset immediately.
     private static func resets(_ count: Int) -> [UInt8] {
         func field(_ index: [UInt8], _ value: String) -> [UInt8] {
             index + [UInt8(value.utf8.count)] + Array(value.utf8)
@@ -85,13 +85,14 @@ struct HostileRequestTests {
         }
     }
 
-    /// What a connection brought: answers to PINGs, and the code of a GOAWAY.
+    /// The number of PING acknowledgements received, and the code of a GOAWAY.
     private struct Outcome {
         var pingAnswers = 0
         var goAway: UInt32?
     }
 
-    /// Sends bytes and reads until so many PINGs are answered or the server ends the connection.
+    /// Sends bytes, and reads until `untilPings` PINGs are acknowledged or the server closes the
+    /// connection.
     private static func flood(
         _ port: Int, _ bytes: [UInt8], untilPings: Int
     ) async throws -> Outcome {
@@ -136,7 +137,7 @@ struct HostileRequestTests {
         }
     }
 
-    @Test("floods within the limits are served; beyond them that connection ends, no other")
+    @Test("floods within the limits are served, and larger ones close only their own connection")
     func floods() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -147,7 +148,7 @@ struct HostileRequestTests {
         let pings = try await Self.flood(port, Self.pings(10_000), untilPings: 10_000)
         #expect(pings.pingAnswers == 10_000)
         #expect(pings.goAway == nil)
-        // The PING behind the resets is answered: the connection outlived them.
+        // The PING after the resets is acknowledged, so the connection survived them.
         let resets = try await Self.flood(
             port, Self.resets(10_000) + Self.pings(1), untilPings: 1)
         #expect(resets.pingAnswers == 1)

@@ -3,7 +3,7 @@ import EtcdWire
 import HTTP2
 import Testing
 
-/// Streams with many renewals under way at once, ended or given up in the middle of them.
+/// Keep-alive streams that are half-closed or cancelled with many renewals in flight.
 @Suite("Keep-alive streams", .serialized)
 struct KeepAliveStreamTests {
     private static let renewals = 500
@@ -29,7 +29,7 @@ struct KeepAliveStreamTests {
         }
     }
 
-    /// Does the same with a client of each of three members, and a lease of its own.
+    /// Runs `body` against each of three members, with a new lease each time.
     private static func atEachMember(
         _ body: (RawClient, _ lease: Int64) async throws -> Void
     ) async throws {
@@ -43,7 +43,7 @@ struct KeepAliveStreamTests {
         }
     }
 
-    @Test("a client that has said all is given every answer and then the end, by each member")
+    @Test("a half-closed stream receives all responses and then ends, at every member")
     func saidAll() async throws {
         try await Self.atEachMember { client, lease in
             let stream = try await Self.open(client, renewing: lease)
@@ -53,7 +53,7 @@ struct KeepAliveStreamTests {
         }
     }
 
-    @Test("one that is given up in the middle disturbs no other stream of its connection")
+    @Test("cancelling a stream does not affect other streams of its connection")
     func givenUp() async throws {
         try await Self.atEachMember { client, lease in
             let lost = try await Self.open(client, renewing: lease)
@@ -66,7 +66,9 @@ struct KeepAliveStreamTests {
         }
     }
 
-    @Test("a lease that is gone is told so, and the stream goes on") func gone() async throws {
+    @Test("renewing an unknown lease returns TTL 0, and the stream stays open") func gone()
+        async throws
+    {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
         try await cluster.waitUntilServing()

@@ -8,7 +8,7 @@ import Testing
 /// Operations that are too large for the event loop, through real processes and their threads.
 @Suite("Operations on many keys")
 struct LargeOperationTests {
-    @Test("6,000 keys are listed, hashed and deleted alike on every member")
+    @Test("6,000 keys are listed, hashed and deleted identically on every member")
     func manyKeys() async throws {
         let harness = try await KvctlHarness(size: 3)
         for batch in 0..<60 {

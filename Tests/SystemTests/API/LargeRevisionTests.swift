@@ -32,7 +32,8 @@ struct LargeRevisionTests {
         _ = try await client.call(.deleteRange, message)
     }
 
-    @Test("gRPC and JSON watchers get it in one message, before the next revision")
+    @Test(
+        "gRPC and JSON watchers receive a large revision in one message, before the next revision")
     func whole() async throws {
         let (cluster, client) = try await Self.filled()
         let stream = try await client.watch("k/", isPrefix: true, count: 2)
@@ -64,7 +65,7 @@ struct LargeRevisionTests {
         await client.connection.close()
     }
 
-    @Test("a member that stops within the message exits cleanly")
+    @Test("a member that shuts down in the middle of a large message exits cleanly")
     func stopped() async throws {
         let (cluster, client) = try await Self.filled()
         let stalled = try await RawClient.connect(port: cluster.clientPorts[0])
@@ -72,7 +73,7 @@ struct LargeRevisionTests {
         try await stalled.connection.channel.setOption(.autoRead, value: false).get()
         let reader = try await client.watch("k/", isPrefix: true)
         try await Self.deleteAll(client)
-        // Both messages began together, and the sockets cannot hold the stalled one.
+        // Both messages started together, and the stalled one does not fit in the socket buffers.
         #expect(try await reader.answer().events.count == Self.keys)
         #expect(cluster.terminate(0) == 0, "\(cluster.log(0))")
         stream.cancel()

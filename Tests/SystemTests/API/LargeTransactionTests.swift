@@ -3,7 +3,9 @@ import Testing
 
 @Suite("Transactions with large responses")
 struct LargeTransactionTests {
-    @Test("are streamed; one beyond 2 GiB is committed, says so and takes no memory")
+    @Test(
+        "large responses are streamed, and a transaction with one over 2 GiB commits and reports that"
+    )
     func tooLarge() async throws {
         let harness = try await KvctlHarness()
         for number in 0..<20 {

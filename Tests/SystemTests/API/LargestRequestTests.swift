@@ -5,7 +5,7 @@ import Testing
 struct LargestRequestTests {
     private static let largest = 10 << 20
 
-    @Test("are taken by each member, watched, and there after all were killed")
+    @Test("maximum-size puts are accepted by every member and survive killing all members")
     func puts() async throws {
         let cluster = try ProcessCluster(
             size: 3, extraArguments: ["--max-request-bytes", "\(Self.largest)"])

@@ -4,7 +4,7 @@ import HTTP2
 import ProcessSupport
 import Testing
 
-/// What is "nothing special": many watches, many leases.
+/// Ordinary use at scale: many watches and many leases.
 @Suite("A thousand watches and ten thousand leases", .serialized)
 struct ScaleTests {
     private static let connections = 5
@@ -12,8 +12,8 @@ struct ScaleTests {
     private static let watchesPerStream = 20
     private static let puts = 40
 
-    /// Reads a stream until each of its watches has seen `last`, then until the progress message
-    /// that comes behind everything; returns the values that each watch saw.
+    /// Reads until each watch has seen `last`, and then until a final progress notification.
+    /// Returns the values that each watch saw.
     private static func readAll(
         _ stream: GRPCClientStream, watches: Int, last: String
     ) async throws -> [Int64: [String]] {
@@ -71,7 +71,7 @@ struct ScaleTests {
     private static let leases = 10_000
     private static let seconds: Int64 = 3
 
-    /// When leases were asked for and when their keys were seen to vanish.
+    /// Measures the time from each lease's grant request to the deletion of its key.
     private actor Lifetimes {
         private var asked: [String: ContinuousClock.Instant] = [:]
         private(set) var lifetimes: [Duration] = []
@@ -98,7 +98,7 @@ struct ScaleTests {
                 let answer = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: bytes)
                 #expect(answer.ttl == Self.seconds)
             }
-            // A client renews about three times in a lease's life.
+            // Clients renew about three times per TTL.
             try? await Task.sleep(for: .seconds(1))
         }
     }
@@ -116,7 +116,7 @@ struct ScaleTests {
     }
 
     @Test(
-        "10,000 leases end on time with their keys while others are renewed and puts answered",
+        "10,000 leases expire on time with their keys while renewals and puts continue",
         .needs(.curl))
     func leases() async throws {
         let cluster = try ProcessCluster(size: 3)

@@ -3,7 +3,7 @@ import HTTP2
 import NIOCore
 import Testing
 
-/// Clients that open a watch and then don't read.
+/// Clients that open a watch and then stop reading.
 @Suite("Slow watchers", .serialized)
 struct SlowWatcherTests {
     private static let puts = 2_500
@@ -11,12 +11,13 @@ struct SlowWatcherTests {
     private static let streamsInCrowd = 300
     private static let putsInCrowd = 24
     private static let valueBytesInCrowd = 50_000
-    /// Far below the 250 MB of events, far above what the allocator does by itself.
+    /// Far below the 250 MB of events, and far above the allocator's noise.
     private static let allowedBytes = 64 << 20
-    /// The client memory budget beside many stalled streams, whose own bounds add up to 300 MiB.
+    /// The client memory budget for many stalled streams, whose per-stream limits add up to 300
+    /// MiB.
     private static let allowedBytesInCrowd = 128 << 20
 
-    /// Each value says in its first bytes which one it is.
+    /// A value that starts with its sequence number.
     private static func value(_ number: Int) -> [UInt8] {
         let text = Array("\(number) ".utf8)
         return text + [UInt8](repeating: UInt8(ascii: "x"), count: valueBytes - text.count)
@@ -35,7 +36,7 @@ struct SlowWatcherTests {
         return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
     }
 
-    /// Reads until the event of a revision; every revision from `first` on must come, in order.
+    /// Reads through revision `last`, and requires every revision from `first` in order.
     private static func read(
         _ stream: GRPCClientStream, from first: Int64, through last: Int64
     ) async throws -> Set<String> {
@@ -54,7 +55,7 @@ struct SlowWatcherTests {
         return values
     }
 
-    @Test("cost a member no memory, and get everything in order once they read")
+    @Test("slow watchers use little memory, and receive all events in order when they resume")
     func slow() async throws {
         let withoutWatchers: Int
         do {
@@ -65,8 +66,8 @@ struct SlowWatcherTests {
         }
         let (cluster, client) = try await Self.lone()
         let port = cluster.clientPorts[0]
-        // One stops taking messages, so that its stream's window fills; of the other two the whole
-        // sockets fill.
+        // One client stops consuming, which fills its stream's window. The other two stop reading,
+        // which fills their sockets.
         let patientClient = try await RawClient.connect(port: port)
         let stalledClient = try await RawClient.connect(port: port)
         let lateClient = try await RawClient.connect(port: port)
@@ -98,7 +99,7 @@ struct SlowWatcherTests {
         }
     }
 
-    @Test("hold little when they are many, and lose nothing")
+    @Test("many stalled watchers stay within the memory budget and lose no events")
     func crowd() async throws {
         let (cluster, client) = try await Self.lone(
             "--client-memory-bytes=\(Self.allowedBytesInCrowd)")
@@ -138,7 +139,7 @@ struct SlowWatcherTests {
         for connection in connections + [client] { await connection.connection.close() }
     }
 
-    /// What was on its way comes without a gap, then the watch says that the rest is compacted.
+    /// Expects the events in flight without a gap, and then a cancellation for compaction.
     private static func expectCancellation(
         _ stream: GRPCClientStream, from first: Int64, compacted: Int64
     ) async throws {
@@ -154,7 +155,7 @@ struct SlowWatcherTests {
                 try #require(event.kv.modRevision == next)
                 next += 1
             }
-            try #require(next <= compacted, "everything came: this watch was never held back")
+            try #require(next <= compacted, "all events arrived, so this watch never lagged")
         }
     }
 }

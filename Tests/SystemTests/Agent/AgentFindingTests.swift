@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Where a service is, as programs ask that we didn't write.
-@Suite("What the agent answers", .needs(.curl), .serialized)
+/// Service discovery through third-party programs.
+@Suite("Service discovery through the agent", .needs(.curl), .serialized)
 struct AgentFindingTests {
     private func dig(_ harness: AgentHarness, _ arguments: String...) throws -> [String] {
         try run(
@@ -12,7 +12,7 @@ struct AgentFindingTests {
     }
 
     @Test(
-        "dig finds services, whatever their number, and Prometheus its targets",
+        "dig resolves services of any size, and Prometheus discovers their targets",
         .needs(.dig, .prometheus))
     func finding() async throws {
         let harness = try await AgentHarness()
@@ -24,14 +24,14 @@ struct AgentFindingTests {
         try await harness.put("/services/web/b", #"{"Addr":"10.0.0.2:80"}"#)
         try await harness.put("/services/web/broken", "{")
         try harness.start()
-        try await eventually("it knows them: \(harness.log)") {
+        try await eventually("the agent resolves the service: \(harness.log)") {
             try dig(harness, "web.service.consul") == ["10.0.0.1", "10.0.0.2"]
         }
         #expect(try dig(harness, "v1.web.service.consul") == ["10.0.0.1"])
         #expect(
             try dig(harness, "_web._tcp.service.consul", "SRV")
                 == ["1 1 80 0a000002.addr.consul.", "1 5 80 0a000001.addr.consul."])
-        // The answer over UDP is cut off and says so; dig then asks over TCP.
+        // The UDP response is truncated, so dig retries over TCP.
         #expect(try dig(harness, "many.service.consul").count == 200)
         #expect(try dig(harness, "many.service.consul", "+ignore", "+noedns").count < 40)
         // HAProxy never retries over TCP, and needs all instances with their addresses at once.
@@ -63,7 +63,8 @@ struct AgentFindingTests {
     }
 
     @Test(
-        "a local port leads to the healthy instances, and past one that is down", .needs(.python3))
+        "the TCP proxy balances over healthy instances and skips one that is down", .needs(.python3)
+    )
     func ports() async throws {
         let harness = try await AgentHarness()
         let ports = try Ports.free(4)
@@ -73,13 +74,13 @@ struct AgentFindingTests {
                 ["python3", PythonScript.path("web_server.py"), "\(ports[index])", name, "/none"],
                 in: harness.cluster.folder)
         }
-        // A backend that refuses its first connection would be left out for a while.
+        // A backend that refuses its first connection would open its circuit breaker.
         for port in ports[..<2] {
             try await eventually("the backend on port \(port) listens") {
                 try run("curl", ["-s", "-m", "5", "http://127.0.0.1:\(port)/"]).code == 0
             }
         }
-        // The third one is in the store, and nobody listens there.
+        // The third instance is registered, but nothing listens on its port.
         for (index, name) in ["a", "b", "c"].enumerated() {
             try await harness.put("/services/web/\(name)", "127.0.0.1:\(ports[index])")
         }
@@ -88,23 +89,23 @@ struct AgentFindingTests {
         func get() throws -> String {
             try run("curl", ["-s", "-m", "5", "http://127.0.0.1:\(ports[3])/"]).output
         }
-        try await eventually("it answers: \(harness.log)") { try !get().isEmpty }
+        try await eventually("the proxy responds: \(harness.log)") { try !get().isEmpty }
         let answers = try (0..<20).map { _ in try get() }
         #expect(Set(answers) == ["a", "b"], "no request was lost: \(answers)")
         #expect((5...15).contains(answers.count { $0 == "a" }))
 
         servers.removeFirst()
         #expect(try (0..<10).map { _ in try get() }.allSatisfy { $0 == "b" })
-        // A pool changes in the store.
+        // A definition in the store replaces the proxy's filter.
         try await harness.put(
             "/agents/n1/ports/web", "{service: web, listen: \(ports[3]), tag: none}")
-        try await eventually("nobody is left: \(harness.log)") { try get().isEmpty }
+        try await eventually("no instance matches: \(harness.log)") { try get().isEmpty }
         #expect(
             try harness.get("/status?text").contains(
                 "\(ports[3]) to web: 0 connections, 0 instances"))
     }
 
-    /// The files alone, for scripts: first what would change, then the change.
+    /// Checks `--dry-run` and `--once`, which render files without running the agent.
     private func once(_ harness: AgentHarness) async throws {
         try harness.start("--dry-run")
         var agent = try #require(harness.agent)
@@ -126,7 +127,7 @@ struct AgentFindingTests {
     }
 
     @Test(
-        "a file that can't be loaded makes way for the old one, and comes when it can",
+        "a failed reload restores the previous file, and is retried until it succeeds",
         .needs(.prometheus))
     func reload() async throws {
         let harness = try await AgentHarness()
@@ -163,7 +164,7 @@ struct AgentFindingTests {
         try await harness.stop()
         try await once(harness)
         try harness.start()
-        // A key that is gone holds the file back, and is named.
+        // A missing key blocks the update, and the status names it.
         try await harness.store.delete(.key("config/a"))
         try await eventually("\(harness.log)") {
             try harness.get("/status?text").contains(#"waits for key "config/a""#)

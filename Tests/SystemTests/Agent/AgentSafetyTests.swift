@@ -35,7 +35,7 @@ struct AgentSafetyTests {
         }
     }
 
-    @Test("SIGHUP does not stop it")
+    @Test("SIGHUP does not stop the agent")
     func hangup() async throws {
         let harness = try await AgentHarness()
         try harness.start()

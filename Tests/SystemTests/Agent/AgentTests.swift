@@ -2,7 +2,7 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// `kvagent` as its users run it.
+/// Runs `kvagent` as an operator does.
 @Suite("The agent", .needs(.curl), .serialized)
 struct AgentTests {
     private func webServer(
@@ -17,7 +17,7 @@ struct AgentTests {
     }
 
     @Test(
-        "a service registers itself, shows how it is, and stays through a restart of the agent",
+        "a service is registered with its health, and stays registered across agent restarts",
         .needs(.python3))
     func registration() async throws {
         let harness = try await AgentHarness(members: 3)
@@ -41,30 +41,30 @@ struct AgentTests {
             try await harness.stored("/services/")[key]?.contains("\"Addr\":\"127.0.0.1:\(port)\"")
                 == true)
 
-        // The leader's end disturbs nobody, nor does a restart of the agent: the key is never gone.
+        // Neither a member's crash nor an agent restart deletes the key.
         let revision = try #require(try await harness.store.get(key)).createRevision
         harness.cluster.kill9(0)
         try await harness.stop()
         try harness.start()
-        try await eventually("it knows its service: \(harness.log)") {
+        try await eventually("the agent reports its service: \(harness.log)") {
             try harness.get("/status?text").contains("web/web-1: passing")
         }
         #expect(try await harness.store.get(key)?.createRevision == revision, "\(harness.log)")
 
-        // Nor does a restart while no server can answer.
+        // Nor does a restart while the cluster has no quorum.
         harness.cluster.kill9(1)
         try await harness.stop()
         try harness.start()
-        try await eventually("it tries: \(harness.log)") {
+        try await eventually("the agent reports the outage: \(harness.log)") {
             try harness.get("/status?text").contains("not reachable")
         }
         try harness.cluster.start(1)
-        try await eventually("it is known again: \(harness.log)") {
+        try await eventually("the service is reported again: \(harness.log)") {
             try harness.get("/status?text").contains("web/web-1: passing")
         }
         #expect(try await harness.store.get(key)?.createRevision == revision, "\(harness.log)")
 
-        // What is down is out of the way of those who know nothing of health.
+        // A critical instance moves to a prefix that health-unaware readers do not see.
         server = nil
         try await eventually("it is critical: \(harness.log)") {
             let stored = try await harness.stored("/services/")
@@ -77,7 +77,7 @@ struct AgentTests {
         #expect(harness.log.components(separatedBy: "web/web-1 is critical").count == 2)
         _ = server
 
-        // A description that is gone takes the instance along, and so does the agent if it is asked to.
+        // Removing a definition deregisters its instance. So does stopping an agent with --leave.
         try harness.write("service: {name: db, port: 5432}", to: "services/web.yaml")
         try await eventually("the other service: \(harness.log)") {
             try await harness.stored("/services/").keys.sorted() == ["/services/db/n1"]
@@ -90,7 +90,7 @@ struct AgentTests {
         #expect(try await harness.stored("/services/").isEmpty)
     }
 
-    @Test("settings in the store act at once, and broken ones cost nothing else")
+    @Test("definitions in the store apply immediately, and an invalid one affects no others")
     func storedSettings() async throws {
         let harness = try await AgentHarness()
         try harness.write("service: {name: web, port: 80}", to: "services/web.yaml")
@@ -110,7 +110,7 @@ struct AgentTests {
         try await eventually("\(harness.log)") {
             try await harness.stored("/services/").keys.sorted() == ["/services/.critical/web/n1"]
         }
-        // Who may write into the store can't run programs on every machine.
+        // Write access to the store must not allow running programs on every machine.
         try await harness.put("/agents/n1/services/x", "{name: x, check: {script: 'touch x'}}")
         try await harness.put("/agents/n1/templates/x", "template: {contents: a, destination: /x}")
         try await harness.put("/services/web/broken", "{")
@@ -120,7 +120,7 @@ struct AgentTests {
                 .allSatisfy(status.contains)
         }
         try await harness.store.delete(.prefix("/services/web/broken"))
-        // Two machines with the same file each have an instance.
+        // Two machines with the same definition each get their own instance.
         try await harness.put("/services/web/n1", #"{"host":"10.0.0.9","port":80,"node":"other"}"#)
         try await harness.put("/agents/n1/services/web", "{name: web, port: 80}")
         try await eventually("\(harness.log)") {
@@ -130,7 +130,7 @@ struct AgentTests {
         }
     }
 
-    @Test("a lost lease comes back with all instances, and the last one stays in its file")
+    @Test("a lost lease is replaced with all instances, and a template keeps its last instance")
     func losses() async throws {
         let harness = try await AgentHarness()
         try harness.write(
@@ -154,7 +154,7 @@ struct AgentTests {
             return pair != nil && pair?.lease != lease && harness.read("emptied") == "ab\n"
         }
         try harness.write("services: []", to: "services/web.yaml")
-        try await eventually("nobody is left: \(harness.log)") {
+        try await eventually("no instance is left: \(harness.log)") {
             try harness.read("emptied") == "\n"
                 && harness.get("/status?text").contains("no instance of web is healthy")
         }
@@ -162,7 +162,7 @@ struct AgentTests {
         #expect(["ab\n", "b\n"].contains(harness.read("kept")))
     }
 
-    @Test("every kind of check says how a service is, and why")
+    @Test("every kind of health check reports a status and a reason")
     func checks() async throws {
         let harness = try await AgentHarness()
         let port = harness.cluster.clientPorts[0]
@@ -202,7 +202,7 @@ struct AgentTests {
     }
 
     @Test(
-        "nginx has an upstream of the healthy ones, and no request is lost",
+        "nginx's upstream tracks the healthy instances without losing a request",
         .needs(.nginx, .python3))
     func nginx() async throws {
         let harness = try await AgentHarness(members: 3)
@@ -236,7 +236,7 @@ struct AgentTests {
             return zip(ports, names).filter { text.contains("127.0.0.1:\($0.0);") }.map(\.1)
         }
         try await eventually("all are in: \(harness.log)") { upstream() == names }
-        try await eventually("nginx answers") { try nginx.get().code == "200" }
+        try await eventually("nginx responds") { try nginx.get().code == "200" }
         let visitor = nginx.visitor()
 
         servers[0].send(SIGKILL)
@@ -245,7 +245,7 @@ struct AgentTests {
         try await eventually("it is back: \(harness.log)") { upstream() == names }
 
         try harness.write("500", to: "b.status")
-        try await eventually("the one that answers 500 is out: \(harness.log)") {
+        try await eventually("the instance that returns 500 is removed: \(harness.log)") {
             upstream() == ["a", "c"]
         }
         try FileManager.default.removeItem(at: harness.folder.appendingPathComponent("b.status"))
@@ -256,7 +256,7 @@ struct AgentTests {
         servers[2].send(SIGCONT)
         try await eventually("it is back: \(harness.log)") { upstream() == names }
 
-        // A cluster without a leader changes nothing for nginx.
+        // Quorum loss does not affect nginx.
         harness.cluster.kill9(0)
         harness.cluster.kill9(1)
         #expect(try nginx.get().code == "200")
@@ -268,12 +268,12 @@ struct AgentTests {
     }
 }
 
-/// nginx in a folder of the test's, with the file that the agent writes.
+/// Runs nginx in a test directory, with the upstream file that the agent renders.
 final class Nginx {
     private let port: Int
     private let configuration: String
     let upstreamFile: String
-    /// nginx with its own configuration, for the check and for signals.
+    /// The nginx command with this configuration, for checks and signals.
     let command: String
 
     init(_ folder: URL, port: Int) throws {
@@ -330,7 +330,7 @@ final class Nginx {
         return (String(parts.last ?? ""), String(parts.first ?? ""))
     }
 
-    /// Somebody who asks again and again until cancelled.
+    /// Sends requests in a loop until it is cancelled.
     func visitor() -> Task<(count: Int, failures: [String]), Never> {
         let port = port
         return Task.detached {
@@ -343,7 +343,7 @@ final class Nginx {
                         "http://127.0.0.1:\(port)/",
                     ])
                 count += 1
-                if result?.output != "200" { failures.append(result?.output ?? "no answer") }
+                if result?.output != "200" { failures.append(result?.output ?? "no response") }
                 try? await Task.sleep(for: .milliseconds(20))
             }
             return (count, failures)

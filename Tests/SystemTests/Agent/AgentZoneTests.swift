@@ -5,7 +5,9 @@ import Testing
 
 @Suite("An agent with a zone", .serialized)
 struct AgentZoneTests {
-    @Test("keeps traffic in its zone while it can", .needs(.curl, .dig, .python3))
+    @Test(
+        "the agent keeps traffic in its zone while a local instance works",
+        .needs(.curl, .dig, .python3))
     func preference() async throws {
         let harness: AgentHarness = try await AgentHarness()
         let ports: [Int] = try Ports.free(4)
@@ -55,7 +57,7 @@ struct AgentZoneTests {
     }
 
     @Test(
-        "refuses invalid flags with the remedy",
+        "invalid zone flags are rejected with a remedy",
         arguments: [
             (["--zone", "city a"], #"--zone: "city a" is not a valid zone; use 1 to 63"#),
             (["--prefer-zone"], "add --zone NAME"),

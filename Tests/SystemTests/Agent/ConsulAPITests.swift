@@ -15,7 +15,9 @@ struct ConsulAPITests {
     @Test("every route responds as Consul's does")
     func contract() throws { try check("consul_contract.py", "martlet") }
 
-    @Test("etcd clients, access control and outages", arguments: ["sharing", "access", "outages"])
+    @Test(
+        "the API shares data with etcd clients, enforces access control and survives outages",
+        arguments: ["sharing", "access", "outages"])
     func agent(scenario: String) throws { try check("consul_agent.py", scenario) }
 
     @Test("bad input and rejected records affect nothing else", arguments: ["invalid", "rejected"])

@@ -3,12 +3,12 @@ import HTTP2
 import NIOCore
 import Testing
 
-/// Clients that say how long they wait (`grpc-timeout`) and let the server say that it was too long.
+/// Requests with a `grpc-timeout` that the server enforces.
 @Suite("A client's deadline", .serialized)
 struct ClientDeadlineTests {
     private static let timeout = "700m"
 
-    /// The deadline is in the metadata only, so that nothing on this side can answer first.
+    /// Sets the deadline only in the metadata, so that the client cannot time out first.
     private func call(
         _ client: RawClient, _ method: RPCMethod, _ message: [UInt8]
     ) async throws -> (error: GRPCCallError?, time: Duration) {
@@ -21,7 +21,9 @@ struct ClientDeadlineTests {
         return (error, ContinuousClock.now - start)
     }
 
-    @Test("is kept by a member that reaches no majority, with etcd's error and the reason")
+    @Test(
+        "a member without a quorum fails a request at its deadline, with etcd's error and the reason"
+    )
     func withoutMajority() async throws {
         let cluster = try ProcessCluster(
             size: 3, extraArguments: [ProcessCluster.withoutWaiting])
@@ -29,7 +31,7 @@ struct ClientDeadlineTests {
         var client: RawClient?
         while client == nil {
             client = try? await RawClient.connect(port: cluster.clientPorts[0])
-            // Nothing tells from outside when a process begins to listen.
+            // Poll, because there is no signal when a process starts listening.
             if client == nil { try await Task.sleep(for: .milliseconds(20)) }
             try #require(cluster.isRunning(0), "\(cluster.log(0))")
         }
@@ -44,7 +46,7 @@ struct ClientDeadlineTests {
         let detail = read.error?.trailers.first { $0.name == "martlet-detail" }
         #expect(detail?.value.contains("needs a leader") == true)
         #expect(read.time >= .milliseconds(600))
-        // Far below the 5 s after which the member gives up by itself.
+        // Well below the member's own request timeout of 5 s.
         #expect(read.time < .seconds(3))
 
         var put = PutRequest()
@@ -52,7 +54,7 @@ struct ClientDeadlineTests {
         message.removeAll()
         put.encode(into: &message)
         let write = try await call(member, .put, message)
-        // That it says no leader means that nothing was written.
+        // "no leader" guarantees that nothing was written.
         #expect(write.error?.status.message == "etcdserver: no leader")
         #expect(write.time >= .milliseconds(600))
         #expect(write.time < .seconds(3))

@@ -2,7 +2,7 @@ import EtcdWire
 import KVClient
 import Testing
 
-/// `KVClient` at a cluster that asks for users.
+/// Tests `KVClient` against a cluster with authentication enabled.
 @Suite("KVClient with a user", .serialized)
 struct ClientLoginTests {
     private func client(
@@ -14,14 +14,16 @@ struct ClientLoginTests {
                 user: KVClientUser(name: name, password: password)))
     }
 
-    /// A cluster with root, and app, who has what begins with app/. The client is root's.
+    /// Starts a cluster with the users root and app, which may access `app/`. Returns root's
+    /// client.
     private func started(
         size: Int = 1, extraArguments: [String] = []
     ) async throws -> (cluster: ProcessCluster, root: KVClient) {
         let cluster = try ProcessCluster(size: size, extraArguments: extraArguments)
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        // Nobody is asked yet: the client goes on without a token, and gets one when it needs it.
+        // Authentication is still disabled. The client works without a token, and logs in when it
+        // needs one.
         let root = try client(cluster, "root")
         try await root.put(Array("other".utf8), [1])
         try await root.userAdd("root", password: "secret")
@@ -36,7 +38,9 @@ struct ClientLoginTests {
 
     private let key = Array("app/a".utf8)
 
-    @Test("logs in by itself, also where users begin to count, and says what it may not")
+    @Test(
+        "the client logs in automatically, also after authentication is enabled, and reports denials"
+    )
     func logIn() async throws {
         let (cluster, root) = try await started(size: 3)
         #expect(try await root.authStatus().enabled)
@@ -63,18 +67,18 @@ struct ClientLoginTests {
         for client in [root, app, wrong] { await client.shutdown() }
     }
 
-    @Test("gets a new token when its own has ended, for calls, watches and leases")
+    @Test("an expired token is renewed for requests, watches and leases")
     func renewal() async throws {
         let (cluster, root) = try await started(extraArguments: ["--auth-token-ttl", "1"])
         let app = try client(cluster, "app")
         try await app.put(key, [1])
-        // Nothing but time ends a token.
+        // A token can only be expired by waiting.
         try await Task.sleep(for: .milliseconds(1_500))
         try await app.put(key, [2])
         try await Task.sleep(for: .milliseconds(1_500))
         let watch = app.watch(WatchOptions(.prefix(Array("app/".utf8))))
         guard case .established = try await watch.next() else {
-            Issue.record("it begins without an interruption")
+            Issue.record("expected the watch to start without an interruption")
             return
         }
         try await Task.sleep(for: .milliseconds(1_500))
@@ -82,7 +86,7 @@ struct ClientLoginTests {
         #expect(try await app.leaseKeepAlive(lease).ttl == 60)
         try await app.put(key, [3], lease: lease)
         guard case .events(let events, _) = try await watch.next() else {
-            Issue.record("the watch goes on")
+            Issue.record("expected the watch to continue")
             return
         }
         #expect(events.map { Array($0.kv.value) } == [[3]])
@@ -90,7 +94,7 @@ struct ClientLoginTests {
         await app.shutdown()
     }
 
-    @Test("a new password ends what was logged in with the old one")
+    @Test("changing a password invalidates the user's tokens and ends their watches")
     func newPassword() async throws {
         let (cluster, root) = try await started()
         let app = try client(cluster, "app")

@@ -5,8 +5,8 @@ import KVDiscovery
 import Synchronization
 import Testing
 
-/// `KVDiscovery` and what `KVClient` got for it, against real members.
-@Suite("Services from Swift", .serialized)
+/// Tests `KVDiscovery` and `KVClient.follow` against real members.
+@Suite("Service discovery in Swift", .serialized)
 struct DiscoveryTests {
     private func started(members: Int = 3) async throws -> (ProcessCluster, KVClient) {
         let cluster = try ProcessCluster(size: members)
@@ -16,7 +16,7 @@ struct DiscoveryTests {
         return (cluster, KVClient(KVClientConfiguration(endpoints: endpoints)))
     }
 
-    @Test("a range is followed without a gap, past compactions and dead members")
+    @Test("following a range misses no change across compactions and member crashes")
     func follow() async throws {
         let (cluster, client) = try await started()
         try await client.put("a/1", "x")
@@ -60,7 +60,7 @@ struct DiscoveryTests {
         try await following.value
     }
 
-    /// While a leader is elected a write may fail, and may be repeated here.
+    /// Returns false for a retryable failure, as during an election. These writes are idempotent.
     private func write(_ client: KVClient, _ key: String, _ value: String) async throws -> Bool {
         do {
             try await client.put(key, value)
@@ -88,7 +88,7 @@ struct DiscoveryTests {
         }
     }
 
-    @Test("instances are told as they come and go, and from the copy when nobody answers")
+    @Test("instance lists follow registrations, and come from the cache file during an outage")
     func instances() async throws {
         let (cluster, client) = try await started(members: 1)
         let copy = cluster.folder.appendingPathComponent("copy").path
@@ -97,11 +97,11 @@ struct DiscoveryTests {
             try await client.put("/services/web/1", "10.0.0.1:80", lease: lease)
         }
         var listening = told.listen(client, copy)
-        try await eventually("nobody yet") { told.withLock { $0 } == [[]] }
+        try await eventually("the empty list") { told.withLock { $0 } == [[]] }
         try await session.start()
         try await eventually("the first") { told.withLock { $0.last } == ["10.0.0.1:80"] }
 
-        // A program that was restarted goes on with its lease, and one that lost it begins anew.
+        // A restarted program resumes its lease, or gets a new one if that has expired.
         let id = await session.id
         let heir = LeaseSession(client, ttlSeconds: 60) { client, lease in
             try await client.put("/services/web/2", "10.0.0.2:80", lease: lease)
@@ -121,14 +121,14 @@ struct DiscoveryTests {
         told.withLock { $0 = [] }
         let late = KVClient(client.configuration)
         listening = told.listen(late, copy)
-        try await eventually("the copy") { told.withLock { $0 } == [["10.0.0.2:80"]] }
+        try await eventually("the cached list") { told.withLock { $0 } == [["10.0.0.2:80"]] }
         listening.cancel()
     }
 
-    @Test("a call goes on to the next instance, and who fails is left alone for a while")
+    @Test("the balancer retries on the next instance, and avoids a failing one for a while")
     func balancer() async throws {
         let (cluster, client) = try await started(members: 1)
-        // The members end with it.
+        // Keep the cluster alive; its deinit stops the members.
         defer { withExtendedLifetime(cluster) {} }
         let balancer = ServiceBalancer("web", client)
         let running = Task { try await balancer.run() }

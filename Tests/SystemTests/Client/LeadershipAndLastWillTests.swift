@@ -94,7 +94,7 @@ struct LeadershipAndLastWillTests {
         }
     }
 
-    @Test("a last will runs when its lease expires, and an expired lease takes no new one")
+    @Test("a last will runs when its lease expires, and an expired lease accepts no new one")
     func expiry() async throws {
         try await withClient { client in
             let lease = try await client.leaseGrant(ttlSeconds: 3).id

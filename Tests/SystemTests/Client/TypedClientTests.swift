@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Typed transactions, leader changes and logging", .serialized, .timeLimit(.minutes(2)))
 struct TypedClientTests {
-    @Test("every condition and operation reaches the server as meant")
+    @Test("every condition and operation has the intended effect on the server")
     func transactions() async throws {
         let harness = try await KvctlHarness()
         let client = KVClient(.init(endpoints: try Endpoint.list(harness.cluster.endpoints)))
@@ -64,7 +64,7 @@ struct TypedClientTests {
         withExtendedLifetime(harness) {}
     }
 
-    @Test("the logger hears of a failover")
+    @Test("a failover is logged")
     func logging() async throws {
         let harness = try await KvctlHarness()
         let endpoints = "127.0.0.1:\(try Ports.free(1)[0]),\(harness.cluster.endpoints)"

@@ -2,10 +2,10 @@ import EtcdWire
 import Foundation
 import Testing
 
-/// Members that were away come back to the same data.
+/// A member that was down converges to the same data.
 @Suite("Catching up", .serialized)
 struct CatchUpTests {
-    @Test("a follower away for longer than the log reaches gets a snapshot while writes go on")
+    @Test("a follower that lags beyond the log receives a snapshot while writes continue")
     func snapshot() async throws {
         let cluster = try ProcessCluster(
             size: 3, extraArguments: ["--snapshot-count", "500"])
@@ -19,7 +19,7 @@ struct CatchUpTests {
             try await survivor.put("load/\(number)", bytes: [1])
         }
         cluster.kill9(follower)
-        // More than the 5,000 entries that stay behind a snapshot, with some keys put often.
+        // Exceed the 5,000 entries that are retained after a snapshot, and overwrite some keys.
         try await concurrently(0..<8_000, width: 64) { number in
             try await survivor.put("load/\(number % 3_000)", bytes: Array("\(number)".utf8))
         }
@@ -36,7 +36,7 @@ struct CatchUpTests {
         #expect(
             cluster.log(follower).contains("receiving a snapshot"), "\(cluster.log(follower))")
         try await expectEqualHashes(cluster, revision: last)
-        // What it got is durable: it starts from its own disk again.
+        // The installed snapshot must be durable across a crash.
         cluster.kill9(follower)
         try cluster.start(follower)
         try await cluster.waitUntilServing()
@@ -45,7 +45,7 @@ struct CatchUpTests {
     }
 }
 
-/// Whether all members hold the same up to a revision that each has reached.
+/// Expects all members to have the same hash at a revision.
 func expectEqualHashes(_ cluster: ProcessCluster, revision: Int64) async throws {
     var hashes: [UInt32] = []
     for port in cluster.clientPorts {

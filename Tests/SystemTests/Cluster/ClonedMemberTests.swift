@@ -2,9 +2,10 @@ import ProcessSupport
 import Foundation
 import Testing
 
-@Suite("A member whose data directory runs twice", .serialized)
+@Suite("A cloned data directory", .serialized)
 struct ClonedMemberTests {
-    /// Starts a process on a copy of a member's directory, at ports of its own and under its URLs.
+    /// Starts a process on a copy of a member's directory, with other ports but the same advertised
+    /// peer URL.
     private func startClone(_ copy: String, of cluster: ProcessCluster) throws -> BackgroundCommand
     {
         let ports = try Ports.free(2)
@@ -29,14 +30,14 @@ struct ClonedMemberTests {
         return copy
     }
 
-    /// The member itself reads and writes through its leader.
+    /// Checks that the original member still serves writes.
     private func checkServing(_ cluster: ProcessCluster) async throws {
         let client = try await RawClient.connect(port: cluster.clientPorts[2])
         for number in 0..<200 { _ = try await client.put("key", "\(number)") }
         await client.connection.close()
     }
 
-    @Test("an older copy ends, and the member goes on")
+    @Test("a process on a stale copy exits, and the original member keeps serving")
     func olderCopy() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -46,7 +47,7 @@ struct ClonedMemberTests {
         try cluster.start(2)
         try await cluster.waitUntilServing()
         try await checkServing(cluster)
-        // The record of its start, at the latest.
+        // Give the member's start record time to commit.
         try await Task.sleep(for: .seconds(1))
 
         let clone = try startClone(copy, of: cluster)
@@ -56,7 +57,7 @@ struct ClonedMemberTests {
     }
 
     @Test(
-        "a copy of the running process is refused with the reason, a few times, and the member goes on"
+        "a clone of a running member is rejected without flooding the log, and the original keeps serving"
     )
     func clone() async throws {
         let cluster = try ProcessCluster(size: 3)
@@ -66,7 +67,7 @@ struct ClonedMemberTests {
         try await Task.sleep(for: .seconds(1))
         let clone = try startClone(try copyDirectory(of: cluster), of: cluster)
         let reason = "a copy of its data directory is running somewhere"
-        try await eventually("n0 refuses one of the two") { cluster.log(0).contains(reason) }
+        try await eventually("n0 rejects one of the two") { cluster.log(0).contains(reason) }
         try await checkServing(cluster)
         let lines = cluster.log(0).split(separator: "\n").count { $0.contains(reason) }
         #expect(lines < 20, "the log is flooded")

@@ -8,7 +8,7 @@ import Testing
 
 @testable import Replica
 
-@Suite("A member whose data differs from the others'", .serialized)
+@Suite("A diverged member", .serialized)
 struct DifferingDataTests {
     private func kvctl(_ cluster: ProcessCluster, _ arguments: String...) throws -> (
         output: String, errors: String, code: Int32
@@ -18,7 +18,7 @@ struct DifferingDataTests {
             environment: ["MARTLET_ENDPOINTS": cluster.endpoints])
     }
 
-    /// Makes a stopped member's snapshot say "wrong" where its log says "right".
+    /// Writes a snapshot for a stopped member that has "wrong" where its log has "right".
     private func spoil(_ directory: String) throws {
         var disk = PosixDisk(directory: directory)
         defer { disk.closeAll() }
@@ -42,12 +42,12 @@ struct DifferingDataTests {
             clusterID: identity.clusterID, view: store.takeView(), pieces: SnapshotPieces(),
             blockBytes: Portions().snapshotBlockBytes)
         guard case .written = job.run(on: &disk) else {
-            Issue.record("the snapshot can't be written")
+            Issue.record("cannot write the snapshot")
             return
         }
     }
 
-    @Test("serves nothing until its data was replaced, and the others go on")
+    @Test("a diverged member rejects requests until it is resynced, while the others keep serving")
     func resync() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()

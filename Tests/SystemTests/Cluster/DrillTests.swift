@@ -92,7 +92,7 @@ final class DrillTests {
     }
 
     @Test(
-        "a drill that cannot run says why, with another exit code",
+        "a drill that cannot run reports the reason with a distinct exit code",
         arguments: [
             (["partiton"], 64, "use leader-killed, "), (["--seconds", "0"], 64, "at most 12"),
             (["--etcd", "/dev/null"], 2, "give --etcd the path"), ([], 2, "leave out --bin"),

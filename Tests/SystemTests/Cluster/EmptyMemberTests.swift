@@ -4,7 +4,9 @@ import Testing
 
 @Suite("An empty member beside a running cluster", .serialized)
 struct EmptyMemberTests {
-    @Test("waits for its replacement with initial-cluster-state=existing", .needs(.curl))
+    @Test(
+        "an empty member waits for its replacement with initial-cluster-state=existing",
+        .needs(.curl))
     func lostVolume() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -20,7 +22,9 @@ struct EmptyMemberTests {
         try await cluster.waitUntilServing()
     }
 
-    @Test("creates no cluster of its own at a URL that a cluster has added")
+    @Test(
+        "an empty member does not bootstrap its own cluster at a URL that another cluster has added"
+    )
     func addedWithoutSettings() async throws {
         let (cluster, added) = (try ProcessCluster(size: 1), try ProcessCluster(size: 1))
         try cluster.startAll()
@@ -34,7 +38,7 @@ struct EmptyMemberTests {
         withExtendedLifetime(cluster) {}
     }
 
-    @Test("restored as a cluster of one, it stops before it serves a client")
+    @Test("a member restored as a cluster of one exits before it serves a client")
     func restoredAlone() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -65,7 +69,9 @@ struct EmptyMemberTests {
         #expect(result.code == 1 && result.output.contains("names no other member"))
     }
 
-    @Test("does not start if a file overrules the variables for joining", arguments: [true, false])
+    @Test(
+        "a member does not start if its configuration file overrides the variables for joining",
+        arguments: [true, false])
     func overruledVariables(isCheck: Bool) throws {
         let cluster = try ProcessCluster(size: 1)
         let file = cluster.folder.path + "/martlet.yaml"

@@ -44,7 +44,7 @@ struct FencingTests {
     }
 
     @Test(
-        "returning members are fenced across restarts of both sides, until it is lifted",
+        "returning members are fenced across restarts of both sides, until the fence is lifted",
         .needs(.curl))
     func fence() async throws {
         let cluster = try await disaster("--fence")
@@ -100,7 +100,7 @@ struct FencingTests {
     }
 
     @Test(
-        "without the flag nothing is fenced, and doctor states both choices", .needs(.curl))
+        "without --fence nothing is fenced, and doctor states both choices", .needs(.curl))
     func optIn() async throws {
         let cluster = try await disaster()
         for position in 0..<2 { try cluster.start(position) }

@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Empty members with the settings of a new cluster, where there is none and where there is one.
-@Suite("A new cluster", .serialized)
+/// Empty members with bootstrap settings, with and without an existing cluster.
+@Suite("Cluster bootstrap", .serialized)
 struct FoundingTests {
     private func kvctl(_ cluster: ProcessCluster, _ arguments: String...) throws -> (
         output: String, errors: String, code: Int32
@@ -47,7 +47,7 @@ struct FoundingTests {
         #expect(try ProcessCluster.probe(cluster.clientPorts[position], "/readyz").status == 503)
     }
 
-    @Test("comes about in any order, with seconds between the members", .needs(.curl))
+    @Test("a cluster bootstraps with members started in any order, seconds apart", .needs(.curl))
     func order() async throws {
         for order in [[0, 1, 2], [2, 0, 1]] {
             let cluster = try ProcessCluster(size: 3)
@@ -61,12 +61,12 @@ struct FoundingTests {
         }
     }
 
-    @Test("comes about although members die while they found it")
+    @Test("bootstrap completes although members crash during it")
     func crashes() async throws {
         for milliseconds in [0, 20, 40, 60, 80, 100, 130, 160, 200, 300] {
             let cluster = try ProcessCluster(size: 3)
             try cluster.startAll()
-            // At another step of the founding each time.
+            // Each delay hits a different step of the bootstrap.
             try await Task.sleep(for: .milliseconds(milliseconds))
             cluster.kill9(0)
             try await Task.sleep(for: .milliseconds(milliseconds))
@@ -78,12 +78,12 @@ struct FoundingTests {
     }
 
     @Test(
-        "isn't made of two members of three whose data is lost, which a restore mends",
+        "two of three members that lost their data do not bootstrap again, and a restore recovers the cluster",
         .needs(.curl))
     func majorityLost() async throws {
         let cluster = try await cluster()
         for position in [1, 2] { try lose(position, of: cluster) }
-        // Nothing of its log is applied before there is a leader.
+        // After this restart the member applies nothing until there is a leader.
         cluster.kill9(0)
         try cluster.startAll()
         for position in [1, 2] {
@@ -102,7 +102,7 @@ struct FoundingTests {
             ProcessCluster.program("kvctl").path, ["snapshot", "restore", remains] + flags)
         try #require(restored.code == 0, "\(restored.errors)")
         try cluster.start(0)
-        // It is named whose cluster that is, and how to join.
+        // The log names the existing cluster, and how to join it.
         try cluster.start(1)
         try await waits(cluster, 1, saying: "--initial-cluster-state=existing")
         #expect(cluster.terminate(1) == 0)
@@ -112,11 +112,11 @@ struct FoundingTests {
         try await expectKeys(in: cluster)
     }
 
-    @Test("isn't joined by one whose data is lost, until it was replaced", .needs(.curl))
+    @Test("a member that lost its data cannot rejoin until it is replaced", .needs(.curl))
     func oneLost() async throws {
         let cluster = try await cluster()
         try lose(2, of: cluster)
-        // Not even if it isn't to wait.
+        // Not even with the flag that skips the wait.
         try cluster.start(2, cluster.arguments(2) + [ProcessCluster.withoutWaiting])
         #expect(try await cluster.exitCode(2, limit: .seconds(10)) == 65)
         #expect(cluster.log(2).contains("kvctl member replace n2"))
@@ -128,7 +128,7 @@ struct FoundingTests {
         try await expectKeys(in: cluster)
     }
 
-    @Test("waits for a missing member until it is told not to", .needs(.curl))
+    @Test("bootstrap waits for a missing member unless the wait is disabled", .needs(.curl))
     func override() async throws {
         let cluster = try ProcessCluster(size: 3)
         for position in [0, 1] { try cluster.start(position) }
@@ -145,12 +145,14 @@ struct FoundingTests {
         try await eventually("two of three serve: \(cluster.log(0))") {
             try kvctl(cluster, "put", "key", "value").code == 0
         }
-        // The third has nothing to be asked about.
+        // The third member can still join later.
         try cluster.start(2)
         try await cluster.waitUntilServing()
     }
 
-    @Test("of one member isn't made beside its former cluster, and doesn't last there")
+    @Test(
+        "a single-member cluster does not bootstrap beside its former cluster, and exits if forced to"
+    )
     func alone() async throws {
         let cluster = try await cluster()
         try lose(2, of: cluster)

@@ -6,12 +6,12 @@ import Testing
 
 @testable import KVServer
 
-/// Members on file systems that fill up and get room again, without anybody starting them anew.
+/// Members whose file system fills up and is freed again, without a restart.
 @Suite(
     "A full disk", .serialized,
-    .enabled(if: getuid() == 0, "mounting a small file system takes root"))
+    .enabled(if: getuid() == 0, "mounting a small file system requires root"))
 struct FullDiskTests {
-    /// A file system of its own under a member's data directory, and a file that takes its room.
+    /// A small file system for a member's data directory, with a file that can fill it.
     private final class SmallDisk {
         let directory: String
         private var filler: String { directory + "/filler" }
@@ -27,7 +27,7 @@ struct FullDiskTests {
 
         deinit { _ = try? run("umount", ["--lazy", directory]) }
 
-        /// What is allocated already stays to its owner.
+        /// Fills the free space. Preallocated segments stay usable.
         func fill() { _ = try? run("dd", ["if=/dev/zero", "of=\(filler)", "bs=1M"]) }
 
         func makeRoom() throws { try FileManager.default.removeItem(atPath: filler) }
@@ -41,7 +41,8 @@ struct FullDiskTests {
         log.components(separatedBy: text).count - 1
     }
 
-    @Test("leaves one member behind while the others go on; with room again it catches up")
+    @Test(
+        "a member with a full disk lags while the others serve, and catches up when space is freed")
     func oneOfThree() async throws {
         let cluster = try ProcessCluster(size: 3)
         let disk = try SmallDisk(cluster.dataDirectory(2), mebibytes: 160)
@@ -51,7 +52,7 @@ struct FullDiskTests {
         disk.fill()
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         try await concurrently(0..<600, width: 8) { number in
-            // Should the full member lead, puts are refused while it hands over.
+            // If the full member is the leader, puts are rejected while it transfers leadership.
             try await eventually("put \(number)") {
                 (try? await client.put("load/\(number)", bytes: Self.value)) != nil
             }
@@ -70,7 +71,7 @@ struct FullDiskTests {
         await client.connection.close()
     }
 
-    @Test("leaves only whole lines in the audit file")
+    @Test("a full disk leaves only complete lines in the audit file")
     func auditLines() throws {
         let cluster = try ProcessCluster(size: 1)
         let disk = try SmallDisk(cluster.dataDirectory(0), mebibytes: 1)
@@ -85,7 +86,7 @@ struct FullDiskTests {
     }
 
     @Test(
-        "keeps a member that is alone from writing, not from reading, even through a restart",
+        "a single member with a full disk rejects writes but serves reads, even after a restart",
         .needs(.curl))
     func alone() async throws {
         let cluster = try ProcessCluster(size: 1)

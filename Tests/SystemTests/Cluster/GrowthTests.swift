@@ -9,7 +9,7 @@ final class GrowthTests {
     private let folder = FileManager.default.temporaryDirectory
         .appendingPathComponent("martlet-growth-\(UUID().uuidString)")
 
-    /// Ends what a failed test has left running.
+    /// Kills the processes that a failed test has left running.
     deinit {
         let files = try? FileManager.default.contentsOfDirectory(atPath: folder.path)
         for file in files ?? [] where file.hasSuffix(".pid") {
@@ -21,7 +21,7 @@ final class GrowthTests {
         try? FileManager.default.removeItem(at: folder)
     }
 
-    /// The first of so many ports, one after the other, that nobody listens on.
+    /// Finds `count` consecutive free ports, and returns the first.
     private func freeRange(_ count: Int) throws -> Int {
         for _ in 0..<100 {
             let first = Int.random(in: 20_000...30_000)
@@ -30,12 +30,13 @@ final class GrowthTests {
         throw CancellationError()
     }
 
-    /// Runs the script for nodes whose first port this is.
+    /// Runs the script with this base port.
     @discardableResult
     private func cluster(_ arguments: [String], port: Int) throws -> String {
         let script = Repository.url("Scripts/cluster.sh").path
         let programs = ProcessCluster.program("kvctl").deletingLastPathComponent().path
-        // What a test passes on to each process by accident, nodes would keep open after the script's end.
+        // Close the descriptors that the test process leaks, because the members would keep them
+        // open after the script exits.
         let alone = """
             for file in /proc/$$/fd/*; do
                 number=${file##*/}
@@ -49,7 +50,9 @@ final class GrowthTests {
         return result.output
     }
 
-    @Test("goes from one member to three, to five, loses a disk and goes back to three")
+    @Test(
+        "a cluster grows from one member to five, replaces members and shrinks to three without losing a write"
+    )
     func growth() async throws {
         let port = try freeRange(50)
         let ports = (0..<5).map { port + 10 * $0 }
@@ -82,7 +85,7 @@ final class GrowthTests {
     }
 
     @Test(
-        "begins with TLS if asked, grows with it, and tells clients how to come in",
+        "cluster.sh --tls starts and grows a TLS cluster, and prints the client settings",
         .needs(.curl, .etcdctl))
     func secured() throws {
         let port = try freeRange(20)
@@ -90,7 +93,7 @@ final class GrowthTests {
         try cluster(["add"], port: port)
         try cluster(["replace", "2"], port: port)
         try cluster(["down"], port: port)
-        // What it began with stays.
+        // A restart without the flag keeps TLS.
         try cluster(["up"], port: port)
         let environment = try cluster(["env"], port: port)
         for program in ["kvctl", "etcdctl"] {

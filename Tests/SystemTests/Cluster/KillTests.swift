@@ -3,7 +3,7 @@ import HTTP2
 import NIOCore
 import Testing
 
-/// What a load of puts came to.
+/// Records the acknowledged puts and the longest gap between them.
 private actor Ledger {
     private(set) var acknowledged: [String: String] = [:]
     private(set) var longestGap: Duration = .zero
@@ -24,14 +24,14 @@ private actor Ledger {
 
 @Suite("Processes killed with SIGKILL", .serialized)
 struct KillTests {
-    /// Puts numbered keys through one member until told to stop; each key is tried once.
+    /// Puts numbered keys through one member until `isOver`. Each key is tried once.
     private func load(
         _ name: String, port: Int, ledger: Ledger, isOver: @escaping @Sendable () -> Bool
     ) async {
         var number = 0
         while !isOver() {
             guard let client = try? await RawClient.connect(port: port) else {
-                // Nobody listens while the member is down: there is nothing to wait for but time.
+                // The member is down; retry after a pause.
                 try? await Task.sleep(for: .milliseconds(20))
                 continue
             }
@@ -61,7 +61,7 @@ struct KillTests {
         }
     }
 
-    @Test("any one member, again and again: nothing acknowledged is lost")
+    @Test("repeatedly killing one member at a time loses no acknowledged write")
     func oneAtATime() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -78,8 +78,7 @@ struct KillTests {
         }
         var victim = 0
         while ContinuousClock.now < end - .seconds(1) {
-            // The rhythm of the kills: all three members work between two of them, and two go on
-            // without the third for a while.
+            // All three members run between kills, and two run without the third for a while.
             try await Task.sleep(for: .milliseconds(700))
             cluster.kill9(victim)
             try await Task.sleep(for: .milliseconds(200))
@@ -91,9 +90,10 @@ struct KillTests {
         try await check(cluster, ledger)
     }
 
-    /// On a disk the kernel writes the log by itself; in memory it can't, and a thread does.
+    /// On a disk, the log is written with kernel asynchronous I/O. tmpfs lacks that, so a thread
+    /// writes it.
     @Test(
-        "all members at once, again and again: nothing acknowledged is lost",
+        "repeatedly killing all members at once loses no acknowledged write",
         arguments: [nil, URL(fileURLWithPath: "/dev/shm")])
     func allAtOnce(parent: URL?) async throws {
         let cluster = try ProcessCluster(size: 3, in: parent)
@@ -110,7 +110,7 @@ struct KillTests {
             }
         }
         while ContinuousClock.now < end - .seconds(1) {
-            // Time to elect a leader and to write, before all die again.
+            // Allow time to elect a leader and write before the next kill.
             try await Task.sleep(for: .milliseconds(900))
             for position in 0..<3 { cluster.kill9(position) }
             for position in 0..<3 { try cluster.start(position) }
@@ -120,7 +120,7 @@ struct KillTests {
         try await check(cluster, ledger)
     }
 
-    @Test("the leader: the others write again within an election timeout")
+    @Test("after the leader is killed, writes resume within an election timeout")
     func failover() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -133,7 +133,7 @@ struct KillTests {
         let writer = Task {
             await load("survivor", port: port, ledger: ledger) { ContinuousClock.now > end }
         }
-        // Writes flow by then; the gap is counted from here.
+        // Let writes start before measuring the gap.
         try await Task.sleep(for: .milliseconds(500))
         await ledger.resetGap()
         cluster.kill9(leader)
@@ -141,7 +141,7 @@ struct KillTests {
         let gap = await ledger.longestGap
         #expect(
             gap < .seconds(1),
-            "the longest gap was \(gap); the survivor says: \(cluster.log(survivor))")
+            "the longest gap was \(gap); the survivor's log: \(cluster.log(survivor))")
     }
 
     private func leaderPosition(_ cluster: ProcessCluster) async throws -> Int? {
@@ -154,7 +154,7 @@ struct KillTests {
         return nil
     }
 
-    @Test("SIGTERM hands over, answers what was accepted, and leaves with 0")
+    @Test("on SIGTERM the leader transfers leadership, finishes accepted requests and exits with 0")
     func terminate() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -166,7 +166,7 @@ struct KillTests {
         let writer = Task {
             await load("survivor", port: port, ledger: ledger) { ContinuousClock.now > end }
         }
-        // Writes flow by then; the gap is counted from here.
+        // Let writes start before measuring the gap.
         try await Task.sleep(for: .milliseconds(300))
         await ledger.resetGap()
         #expect(cluster.terminate(leader) == 0)

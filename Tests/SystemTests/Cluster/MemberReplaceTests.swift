@@ -4,7 +4,7 @@ import Testing
 
 @Suite("An interrupted member replace", .serialized)
 struct MemberReplaceTests {
-    @Test("can be repeated after the removal and after the addition")
+    @Test("member replace can be resumed after the removal and after the addition")
     func repeated() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()

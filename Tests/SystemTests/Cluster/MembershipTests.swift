@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Members come and go with etcd's own procedure: `member add`, then a start with what it printed.
-@Suite("A cluster that changes", .serialized)
+/// Membership changes with etcd's procedure: `member add`, then a start with the printed settings.
+@Suite("Membership changes", .serialized)
 struct MembershipTests {
     private func kvctl(_ cluster: ProcessCluster, _ arguments: String...) throws -> String {
         let result = try run(
@@ -19,7 +19,7 @@ struct MembershipTests {
         }
     }
 
-    /// Starts a server with variables alone, as they are pasted.
+    /// Starts a server with only the printed environment variables.
     private func start(
         _ variables: String, _ name: String, clientPort: Int, peerPort: Int,
         in cluster: ProcessCluster
@@ -44,7 +44,7 @@ struct MembershipTests {
     }
 
     @Test(
-        "grows by what etcdctl prints, hands over to the newcomer, and lets it go for good",
+        "a member added with etcdctl joins, can become the leader, and exits when removed",
         .needs(.etcdctl))
     func growth() async throws {
         let cluster = try ProcessCluster(size: 1)
@@ -58,7 +58,7 @@ struct MembershipTests {
             ["--endpoints", cluster.endpoints, "member", "add", "new", "--peer-urls", url],
             environment: ["ETCDCTL_API": "3"])
         try #require(added.code == 0, "\(added.errors)")
-        // A cluster of one goes on by itself until the second has caught up.
+        // A single-member cluster keeps serving while the second member catches up.
         _ = try kvctl(cluster, "put", "meanwhile", "2")
         let newcomer = try start(
             added.output, "new", clientPort: ports[0], peerPort: ports[1], in: cluster)
@@ -66,7 +66,7 @@ struct MembershipTests {
             try await value("meanwhile", at: ports[0]) == "2"
         }
         let id = try #require(try identifiers(cluster)["new"])
-        // Once it has its vote it can lead.
+        // The transfer succeeds once the new member is a voter.
         try await eventually("the newcomer leads: \(newcomer.errors)") {
             let moved = try run(
                 ProcessCluster.program("kvctl").path,
@@ -82,7 +82,7 @@ struct MembershipTests {
         _ = try kvctl(cluster, "put", "last", "4")
     }
 
-    @Test("a member that was away follows a leader that it has never heard of")
+    @Test("a member that was down follows a leader that was added in the meantime")
     func stranger() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -108,7 +108,7 @@ struct MembershipTests {
         #expect(cluster.log(2).contains("a member that this one doesn't know yet"))
     }
 
-    @Test("replaces only whom it can, and says what to do else")
+    @Test("member replace rejects invalid replacements without changing the membership")
     func replacement() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -128,12 +128,12 @@ struct MembershipTests {
         #expect(try refusal("n2", "--peer-urls", taken).contains("belongs to \"n0\""))
         #expect(try refusal("n2", "--peer-urls", "10.0.0.1").contains("no peer URL"))
         #expect(try kvctl(cluster, "member", "list") == before)
-        // Two of three are lost: that takes a restore.
+        // With two of three members lost, only a restore helps.
         cluster.kill9(1)
         #expect(try refusal("n2").contains("kvctl snapshot restore"))
     }
 
-    @Test("says to whom nobody belongs what to do first")
+    @Test("a server that was never added exits and names kvctl member add")
     func unknown() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()

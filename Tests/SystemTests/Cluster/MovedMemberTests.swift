@@ -5,7 +5,7 @@ import Testing
 
 @Suite("A member whose peer URL changes")
 struct MovedMemberTests {
-    @Test("is followed by a member that missed the change", .needs(.curl))
+    @Test("a member that missed a peer URL change still follows the moved leader", .needs(.curl))
     func missedUpdate() async throws {
         let cluster = try ProcessCluster(size: 3)
         let spare = try ProcessCluster(size: 1)

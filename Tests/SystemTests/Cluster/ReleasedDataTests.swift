@@ -4,10 +4,10 @@ import EtcdMessages
 import Foundation
 import Testing
 
-/// Data directories of released versions open whole, for ever.
+/// The data of every release must open completely in all later ones.
 ///
-/// `Released` has a folder for each: archives of directories that were in use, a snapshot that was
-/// downloaded, and what `get` said of all keys before they were packed.
+/// `Released` has a directory for each release, with archived data directories, a downloaded
+/// snapshot, and the output of `get` for all keys before they were archived.
 @Suite("Data of a released version", .serialized)
 struct ReleasedDataTests {
     private static let folder = Repository.url("Tests/SystemTests/Released")
@@ -18,7 +18,7 @@ struct ReleasedDataTests {
         try #require(result.code == 0, "\(result.errors)")
     }
 
-    /// Every key with its revisions and lease, and every lease that one has.
+    /// Compares every key, with its revisions and lease, against the record.
     private func expectAll(of file: String, at port: Int) async throws {
         let text = try Data(contentsOf: Self.folder.appendingPathComponent(file))
         let before = try Etcdserverpb_RangeResponse(jsonUTF8Data: text)
@@ -45,7 +45,9 @@ struct ReleasedDataTests {
         await client.connection.close()
     }
 
-    @Test("one member's directory", .needs(.xz), arguments: ["00d0c9c"])
+    @Test(
+        "a single member's data directory opens with all keys and leases", .needs(.xz),
+        arguments: ["00d0c9c"])
     func single(version: String) async throws {
         let cluster = try ProcessCluster(
             size: 1, extraArguments: ["--initial-cluster-state", "existing"])
@@ -53,7 +55,7 @@ struct ReleasedDataTests {
         try FileManager.default.moveItem(
             atPath: cluster.folder.appendingPathComponent("single").path,
             toPath: cluster.dataDirectory(0))
-        // Also what a start of this version wrote there.
+        // The second round reads what this version wrote there.
         for _ in 0..<2 {
             try cluster.startAll()
             try await cluster.waitUntilServing()
@@ -62,9 +64,11 @@ struct ReleasedDataTests {
         }
     }
 
-    @Test("three members' directories", .needs(.xz), arguments: ["00d0c9c"])
+    @Test(
+        "three members' data directories open with all keys and leases", .needs(.xz),
+        arguments: ["00d0c9c"])
     func three(version: String) async throws {
-        // Where the members know one another.
+        // These peer ports are recorded in the membership.
         let cluster = try ProcessCluster(
             size: 3, extraArguments: ["--initial-cluster-state", "existing"],
             peerPorts: [46_011, 46_021, 46_031])
@@ -75,7 +79,7 @@ struct ReleasedDataTests {
                 toPath: cluster.dataDirectory(position))
         }
         for position in 0..<3 {
-            // By the name that the cluster knows it by: another's would stop it.
+            // Use the recorded name, because a member with another name refuses to start.
             var arguments = cluster.arguments(position)
             arguments[1] = "n\(position + 1)"
             try cluster.start(position, arguments)
@@ -86,7 +90,7 @@ struct ReleasedDataTests {
         }
     }
 
-    @Test("a snapshot that was downloaded", arguments: ["00d0c9c"])
+    @Test("a downloaded snapshot verifies", arguments: ["00d0c9c"])
     func snapshot(version: String) throws {
         let file = Self.folder.appendingPathComponent("\(version)/single.snap").path
         let result = try run(
@@ -95,8 +99,10 @@ struct ReleasedDataTests {
         #expect(result.output.contains("408"), "\(result.output)")
     }
 
-    /// Restored are the keys as they were, at a new revision.
-    @Test("a snapshot and a directory, restored", .needs(.xz), arguments: ["00d0c9c"])
+    /// A restore keeps the keys unchanged, and raises the store's revision.
+    @Test(
+        "a snapshot and a data directory both restore with all keys", .needs(.xz),
+        arguments: ["00d0c9c"])
     func restored(version: String) async throws {
         for source in ["single.snap", "single.tar.xz"] {
             let cluster = try ProcessCluster(size: 1)
@@ -148,7 +154,7 @@ extension ReleasedDataTests {
     }
 
     @Test(
-        "the whole state of data directories", .needs(.curl, .python3, .xz),
+        "data directories open with their whole recorded state", .needs(.curl, .python3, .xz),
         arguments: recordedVersions.map { ($0, "single") } + [("71f2882", "three")])
     func wholeState(version: String, archive: String) async throws {
         let isSingle = archive == "single"
@@ -174,7 +180,7 @@ extension ReleasedDataTests {
     }
 
     @Test(
-        "the whole state after a restore", .needs(.curl, .python3, .xz),
+        "a restore preserves the whole recorded state", .needs(.curl, .python3, .xz),
         arguments: recordedVersions, [true, false])
     func wholeRestoredState(version: String, isSnapshot: Bool) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
@@ -192,7 +198,7 @@ extension ReleasedDataTests {
         try #require(result.code == 0, "\(result.errors)")
         try cluster.startAll()
         try await cluster.waitForReadiness(0)
-        // A restore compacts the history and makes new members.
+        // A restore compacts the history and assigns new member IDs.
         try expectMatch([
             "state", "\(cluster.clientPorts[0])", path("\(version)/single.before.json"), "history",
             "members",

@@ -86,7 +86,7 @@ struct RestoreOnEveryMemberTests {
         for position in 0..<2 { try restore(cluster, position, from: file, "--wait-for-majority") }
         try cluster.start(0)
         try await cluster.waitForReadiness(0, saying: "waiting for a majority")
-        // The lease's time, and the election timeout that a new leader adds.
+        // The lease's TTL, plus the election timeout that a new leader adds.
         let expiry = ContinuousClock.now + .milliseconds(5_200)
         #expect(try ProcessCluster.probe(cluster.clientPorts[0], "/livez").status == 200)
         try await Task.sleep(until: expiry)
@@ -111,7 +111,7 @@ struct RestoreOnEveryMemberTests {
         for position in 0..<2 {
             try await cluster.waitForReadiness(position, saying: "has client writes")
         }
-        // The conflict outlasts a restart during which the other side is away.
+        // The conflict persists across a restart during which the other side is down.
         for position in 0..<2 { cluster.kill9(position) }
         try cluster.start(0)
         try await cluster.waitForReadiness(0, saying: "conflict")

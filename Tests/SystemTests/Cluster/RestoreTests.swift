@@ -3,7 +3,7 @@ import Foundation
 import TestSupport
 import Testing
 
-/// Full disasters: what is left goes on as a new cluster.
+/// Disaster recovery: the surviving data becomes a new cluster.
 @Suite("Restoring", .serialized)
 struct RestoreTests {
     private func kvctl(_ arguments: [String]) throws -> (
@@ -12,7 +12,7 @@ struct RestoreTests {
         try run(ProcessCluster.program("kvctl").path, arguments)
     }
 
-    /// The flags that say who is to belong to the cluster.
+    /// The flags that define the restored cluster's membership.
     private func flags(_ cluster: ProcessCluster, _ position: Int) -> [String] {
         let members = cluster.peerPorts.enumerated()
             .map { "n\($0.offset)=http://127.0.0.1:\($0.element)" }.joined(separator: ",")
@@ -32,18 +32,18 @@ struct RestoreTests {
         throw CancellationError()
     }
 
-    @Test("two of three directories are lost under load: nothing acknowledged is missing")
+    @Test("restoring the only surviving directory of three loses no acknowledged write")
     func survivor() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        // A follower hears only later what is committed.
+        // Restore a follower, whose commit index lags behind its log.
         let leader = try await leader(of: cluster)
         let (survivor, other) = ((leader + 1) % 3, (leader + 2) % 3)
         let load = AcknowledgedLoad()
         await load.start(on: [cluster.clientPorts[leader], cluster.clientPorts[survivor]])
         try await load.wait(for: 200)
-        // From here on the survivor has a part in each acknowledgement.
+        // From here on, every commit needs the survivor's acknowledgement.
         cluster.kill9(other)
         try await load.wait(for: 400)
         cluster.kill9(leader)
@@ -60,7 +60,7 @@ struct RestoreTests {
         try #require(result.code == 0, "\(result.errors)")
         #expect(try FileManager.default.contentsOfDirectory(atPath: remains) == before)
 
-        // With the flags that it always had.
+        // The survivor starts with its original flags.
         try cluster.start(survivor)
         cluster.environment["ETCD_INITIAL_CLUSTER_STATE"] = "existing"
         for empty in [leader, other] { try cluster.start(empty) }
@@ -72,16 +72,18 @@ struct RestoreTests {
             #expect(lost.isEmpty, "\(lost.count) of \(acknowledged.count) acknowledged puts lost")
             await client.connection.close()
         }
-        // All three have their vote: any of them can go.
+        // All three are voters, so the cluster survives losing any of them.
         try await eventually("every member votes: \(cluster.log(survivor))") {
             try votes(cluster) == 3
         }
         cluster.kill9(survivor)
         let client = try await RawClient.connect(port: cluster.clientPorts[leader])
-        try await eventually("two of three go on") { (try? await client.put("on", "1")) != nil }
+        try await eventually("two of three accept writes") {
+            (try? await client.put("on", "1")) != nil
+        }
     }
 
-    /// Members that would be asked for their vote: `move-leader` takes no other.
+    /// Counts the voters. `move-leader` accepts no other member.
     private func votes(_ cluster: ProcessCluster) throws -> Int {
         let list = try kvctl(["--endpoints", cluster.endpoints, "member", "list"])
         let ids = list.output.split(separator: "\n").compactMap { $0.split(separator: ",").first }
@@ -90,7 +92,7 @@ struct RestoreTests {
         }
     }
 
-    @Test("a backup of etcd's becomes a cluster", .needs(.xz), arguments: ["3.5", "3.6"])
+    @Test("an etcd snapshot restores to a working cluster", .needs(.xz), arguments: ["3.5", "3.6"])
     func etcd(version: String) async throws {
         let cluster = try ProcessCluster(size: 1)
         let archive = Repository.url("Tests/Etcd/EtcdBackupTests/Samples.tar.xz").path
@@ -109,7 +111,7 @@ struct RestoreTests {
     }
 
     @Test(
-        "etcd's users log in with their passwords, and may do what they might",
+        "restored etcd users keep their passwords and permissions",
         .needs(.etcdctl, .xz),
         arguments: ["3.5", "3.6"])
     func etcdUsers(version: String) async throws {
@@ -138,14 +140,14 @@ struct RestoreTests {
         for user in ["app:secret-root", "cert-only:x"] {
             #expect(try ctl(user, "get", "/app/").errors.contains("authentication failed"))
         }
-        // Without a password etcdctl doesn't log in.
+        // Without a password, etcdctl does not log in.
         #expect(try ctl("cert-only:", "get", "/app/").errors.contains("user name is empty"))
     }
 
-    @Test("refuses what would cost data, and leaves nothing behind")
+    @Test("a restore that is unsafe or has corrupt input fails and leaves no files")
     func refusals() async throws {
         let cluster = try ProcessCluster(size: 2)
-        // The first one alone.
+        // Start only the first member, as a cluster of one.
         let own = ["--initial-cluster", "n0=http://127.0.0.1:\(cluster.peerPorts[0])"]
         let server = try BackgroundCommand(
             ProcessCluster.program("kvserver"), cluster.arguments(0) + own, in: cluster.folder)
@@ -183,7 +185,7 @@ struct RestoreTests {
         #expect(flipped.errors.contains("SHA-256"), "\(flipped.errors)")
         #expect(!FileManager.default.fileExists(atPath: cluster.dataDirectory(1)))
 
-        // No file may have more than a megabyte: what a full disk is like for the log's first segment.
+        // A file size limit of 1 MB simulates a full disk for the log's first segment.
         let full = try run(
             "bash",
             ["-c", "trap '' XFSZ; ulimit -f 1024; exec \"$0\" \"$@\""]
@@ -192,7 +194,8 @@ struct RestoreTests {
         #expect(!FileManager.default.fileExists(atPath: cluster.dataDirectory(1)))
     }
 
-    @Test("makes a whole directory or none when it is asked to end", arguments: [SIGINT, SIGTERM])
+    @Test(
+        "an interrupted restore leaves a complete directory or none", arguments: [SIGINT, SIGTERM])
     func interrupted(signal: Int32) async throws {
         let harness = try await KvctlHarness()
         var random = Seeded(seed: 5)
@@ -207,7 +210,7 @@ struct RestoreTests {
         }
         restore.send(signal)
         let code = try await restore.exitCode()
-        // Which of the two it is depends on how fast the disk is.
+        // The outcome depends on the speed of the disk.
         #expect([0, 128 + signal].contains(code), "\(restore.errors)")
         #expect(FileManager.default.fileExists(atPath: target + "/identity") == (code == 0))
         #expect(FileManager.default.fileExists(atPath: target) == (code == 0))

@@ -2,10 +2,10 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Changes that are remembered, undone, checked and tried first, as people do it with `kvctl`.
-@Suite("Configuration with a memory", .serialized)
+/// Change history, rollback, confirmed commits and validation through `kvctl`.
+@Suite("Change history and confirmed commits", .serialized)
 struct ChangeHistoryTests {
-    @Test("a mistake is found and undone, whatever was compacted")
+    @Test("history, blame and rollback work after a compaction")
     func undone() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "config/a", "limit: 10", "-m", "first")
@@ -38,7 +38,7 @@ struct ChangeHistoryTests {
         }
     }
 
-    @Test("a rollback to a time before the first write is refused")
+    @Test("a rollback to a time before the first write is rejected")
     func beforeHistory() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "config/a", "1")
@@ -54,7 +54,7 @@ struct ChangeHistoryTests {
         }
     }
 
-    @Test("a time counts what programs wrote, too")
+    @Test("a rollback to a time includes automatic changes")
     func times() async throws {
         let harness = try await KvctlHarness()
         let client = harness.client
@@ -69,7 +69,7 @@ struct ChangeHistoryTests {
         #expect(try harness.kvctl("get", "config/a", "--raw").output == "20")
     }
 
-    @Test("what can't go all the way doesn't begin")
+    @Test("a change that cannot be applied completely writes nothing")
     func refusedBefore() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.script(
@@ -105,7 +105,7 @@ struct ChangeHistoryTests {
         #expect(dry.code == 0 && dry.errors.contains("would import: 2001 new"), "\(dry.errors)")
     }
 
-    @Test("a change that nobody confirms is taken back, though the leader is killed")
+    @Test("an unconfirmed change is reverted even if the leader is killed")
     func confirmed() async throws {
         let harness = try await KvctlHarness(size: 3)
         _ = try harness.kvctl("put", "config/a", "good")
@@ -116,7 +116,7 @@ struct ChangeHistoryTests {
         #expect(change.errors.contains("unless you say: kvctl confirm "))
         _ = try harness.kvctl("put", "config/c", "somebody's")
         harness.cluster.kill9(try await ClientHabitTests.position(ofLeaderOf: harness.cluster))
-        try await eventually("it is taken back") {
+        try await eventually("the change is reverted") {
             try harness.kvctl("get", "config/a", "--raw").output == "good"
         }
         #expect(try harness.kvctl("get", "config/b").code == 1)
@@ -130,7 +130,7 @@ struct ChangeHistoryTests {
                 "taken back, not confirmed in time: looks fine"))
     }
 
-    @Test("what is confirmed stays; who is too late hears it")
+    @Test("a confirmed change persists, and a late confirmation fails")
     func confirming() async throws {
         let harness = try await KvctlHarness()
         let change = try harness.kvctl("put", "a", "1", "--confirm-within", "1h")
@@ -144,7 +144,7 @@ struct ChangeHistoryTests {
         #expect(late.code == 1 && late.errors.contains("too late: confirmed"))
         #expect(try harness.kvctl("get", "a", "--raw").output == "1")
 
-        // An import finds it as it should be, which doesn't make it stay.
+        // An import that finds the same value does not confirm the pending change.
         _ = try harness.script("mkdir $DIR/same; printf 1 > $DIR/same/b")
         let trial = try harness.kvctl(
             "import", harness.path("same"), "--prefix", "s/", "--confirm-within", "1h")
@@ -163,7 +163,7 @@ struct ChangeHistoryTests {
         #expect(try harness.kvctl("get", "a", "--raw").output == "1")
     }
 
-    @Test("every client's values are checked, by every member", .needs(.etcdctl))
+    @Test("every member validates the writes of every client", .needs(.etcdctl))
     func rules() async throws {
         let harness = try await KvctlHarness(size: 3)
         _ = try harness.kvctl("put", "config/port", "http")
@@ -183,7 +183,7 @@ struct ChangeHistoryTests {
                 refused.errors.contains("config/port: 70000 is more than the most allowed, 65535"))
         }
         #expect(try harness.kvctl("put", "config/port", "80").code == 0)
-        // A member that hears of a rule only when a write is on its way checks that again.
+        // A member that learns of a new rule while a write is in flight validates that write again.
         for most in 66_000..<66_012 {
             _ = try await harness.client.put("martlet/rules/config/port", "integer 1..\(most)")
             let endpoint = "http://127.0.0.1:\(harness.cluster.clientPorts[most % 3])"
@@ -192,7 +192,8 @@ struct ChangeHistoryTests {
                 environment: ["ETCDCTL_API": "3"])
             #expect(refused.errors.contains("more than the most allowed"), "\(refused.errors)")
         }
-        // Also in a branch that may not run, and large values, which are checked aside.
+        // A branch that might not run is validated too, as are large values, which go to a worker
+        // thread.
         let txn = try harness.kvctl(
             "txn", input: "val(\"x\") = \"y\"\n\nput config/port no\n\n\n")
         #expect(txn.code == 1 && txn.errors.contains("whole number"))
@@ -206,7 +207,7 @@ struct ChangeHistoryTests {
         }
         #expect(try harness.kvctl("rules", "set", "offset", "integer", "-10..10").code == 0)
         #expect(try harness.kvctl("put", "offset", "--", "-3").code == 0)
-        // Schemas are files as people save them.
+        // A schema file can be UTF-16 with CRLF line endings.
         let schema = "\u{feff}{\"enum\": [\"gr\u{fc}n\"]}\r\n".data(using: .utf16LittleEndian)
         try #require(schema).write(to: URL(filePath: harness.path("color.json")))
         let colors = try harness.kvctl(
@@ -214,7 +215,7 @@ struct ChangeHistoryTests {
         #expect(colors.code == 0, "\(colors.errors)")
         #expect(try harness.kvctl("put", "color", "\"gr\u{fc}n\"").code == 0)
         #expect(try harness.kvctl("put", "color", "\"rot\"").code == 1)
-        // A rule for everything can still be taken away.
+        // A rule for all keys does not prevent its own deletion.
         #expect(try harness.kvctl("rules", "set", "", "integer").code == 0)
         #expect(try harness.kvctl("put", "x", "y").code == 1)
         #expect(try harness.kvctl("rules", "del", "").code == 0)
@@ -223,7 +224,9 @@ struct ChangeHistoryTests {
         #expect(broken.code == 2 && !broken.errors.isEmpty)
     }
 
-    @Test("a compacted past tells what it knows, and that it doesn't know all", .needs(.etcdctl))
+    @Test(
+        "a rollback to a compacted revision uses the change history and warns that it is incomplete",
+        .needs(.etcdctl))
     func compactedPast() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "app/b", "first")

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Configuration files with kvctl", .serialized)
 struct ConfigurationFileTests {
-    @Test("watch --expand keeps the last valid settings while a document is broken")
+    @Test("watch --expand keeps the last valid settings while a document is invalid")
     func expansion() async throws {
         let harness = try await KvctlHarness()
         func put(_ text: String) throws { _ = try harness.kvctl("put", "shop/app.yaml", text) }

@@ -11,7 +11,7 @@ import Testing
 
 @testable import KVConfiguration
 
-/// `KVConfigurationProvider` against real members, as a program uses it.
+/// Tests `KVConfigurationProvider` against real members, as an application uses it.
 @Suite("Configuration from the store", .serialized)
 struct ConfigurationProviderTests {
     private func started() async throws -> (cluster: ProcessCluster, client: KVClient) {
@@ -22,7 +22,7 @@ struct ConfigurationProviderTests {
         return (cluster, KVClient(configuration))
     }
 
-    /// What swift-configuration's tests for providers want to find.
+    /// The values that swift-configuration's provider tests expect.
     private static let wanted: KeyValuePairs<String, String> = [
         "string": "Hello", "int": "42", "double": "3.14", "bool": "true", "bytes": "magic",
         "stringy/array": "Hello,World", "inty/array": "42,24", "doubly/array": "3.14,2.72",
@@ -34,7 +34,7 @@ struct ConfigurationProviderTests {
         "other/byteChunky/array": "bWFnaWM=,bWFnaWMy,bWFnaWM=",
     ]
 
-    /// The same as one document.
+    /// The same values as one document.
     private static let wantedDocument = """
         string: Hello
         int: 42
@@ -59,7 +59,7 @@ struct ConfigurationProviderTests {
           byteChunky: {array: [bWFnaWM=, bWFnaWMy, bWFnaWM=]}
         """
 
-    @Test("the package's own tests for providers pass, with keys and with a document")
+    @Test("swift-configuration's provider tests pass, with separate keys and with a document")
     func compatibility() async throws {
         let (cluster, client) = try await started()
         for (key, value) in Self.wanted { try await client.put("/keys/\(key)", value) }
@@ -72,7 +72,7 @@ struct ConfigurationProviderTests {
         _ = cluster
     }
 
-    @Test("a watcher sees changes, and a server that is killed changes nothing")
+    @Test("a watcher receives changes, and keeps its values while the server is down")
     func changes() async throws {
         let (cluster, client) = try await started()
         try await client.put("/app/http/port", "80")
@@ -88,11 +88,11 @@ struct ConfigurationProviderTests {
                 for await port in updates { ports.withLock { $0.append(port) } }
             }
         }
-        try await eventually("the port is told") { ports.withLock { $0 } == [80] }
+        try await eventually("the initial port") { ports.withLock { $0 } == [80] }
         try await client.put("/app/http/port", "81")
-        try await eventually("its change is told") { ports.withLock { $0 } == [80, 81] }
+        try await eventually("the changed port") { ports.withLock { $0 } == [80, 81] }
 
-        // What is asked for anew is there before it is told.
+        // A fetch sees a write without waiting for the watch.
         try await client.put("/app/name", "bank")
         #expect(try await config.fetchString(forKey: "name") == "bank")
 
@@ -100,11 +100,11 @@ struct ConfigurationProviderTests {
         await #expect(throws: KVClientError.self) { try await config.fetchString(forKey: "name") }
         #expect(config.int(forKey: "http.port") == 81)
 
-        // The watcher hears nothing of it but the next change.
+        // The outage produces no update; the watcher sees only the next change.
         try cluster.start(0)
         try await cluster.waitUntilServing()
         try await client.put("/app/http/port", "82")
-        try await eventually("the next change is told") { ports.withLock { $0.last } == 82 }
+        try await eventually("the next change") { ports.withLock { $0.last } == 82 }
         #expect(ports.withLock { $0 } == [80, 81, 82])
         watching.cancel()
         try await watching.value
@@ -117,7 +117,7 @@ struct ConfigurationProviderTests {
         await client.shutdown()
     }
 
-    @Test("a start without a server uses the copy, which keeps up and has no secrets")
+    @Test("the cache file stays up to date, omits secrets, and is used at startup without a server")
     func copy() async throws {
         let (cluster, client) = try await started()
         try await client.put("/app/db", "host: a\npassword: hidden")
@@ -129,7 +129,7 @@ struct ConfigurationProviderTests {
         let provider = try await KVConfigurationProvider(client, prefix: "/app/", options: options)
         let following = Task { try await provider.run() }
         try await client.put("/app/http/port", "80")
-        try await eventually("the copy has the new key") {
+        try await eventually("the cache file has the new key") {
             try String(contentsOfFile: path, encoding: .utf8).contains("/app/http/port")
         }
         #expect(try !String(contentsOfFile: path, encoding: .utf8).contains("hidden"))
@@ -143,7 +143,7 @@ struct ConfigurationProviderTests {
         #expect(config.string(forKey: "db.host") == "a")
         #expect(config.string(forKey: "db.password") == nil)
 
-        // The store is believed as soon as it is back.
+        // The store's values replace the cached ones when it returns.
         let followingLater = Task { try await later.run() }
         try cluster.start(0)
         try await eventually("the secret is known") {
@@ -155,7 +155,7 @@ struct ConfigurationProviderTests {
     }
 
     @Test(
-        "a store that refuses is asked again, and what is known counts until then", .needs(.etcdctl)
+        "after a permission error the provider keeps its values and retries", .needs(.etcdctl)
     )
     func refusal() async throws {
         let cluster = try await ProcessCluster.withUsers(size: 1)
@@ -177,7 +177,7 @@ struct ConfigurationProviderTests {
             _ = try await KVConfigurationProvider(alice, prefix: "/alice/")
         }
         let following = Task { await provider.follow(pauseAfterRefusal: .milliseconds(10)) }
-        try await eventually("the refusal is logged") {
+        try await eventually("the rejection is logged") {
             log.entries.contains { $0.level == .error }
         }
         #expect(config.int(forKey: "port") == 80)

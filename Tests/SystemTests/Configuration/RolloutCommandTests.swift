@@ -2,10 +2,10 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// New values that some instances get first, as an operator gives them.
+/// Canary rollouts from the operator's side.
 @Suite("Rollouts with kvctl", .serialized)
 struct RolloutCommandTests {
-    @Test("one instance refuses new values, and all get the old ones back")
+    @Test("one subscriber's failure reverts all subscribers to the stable values")
     func rollout() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "config/a", "good")
@@ -40,7 +40,7 @@ struct RolloutCommandTests {
         let second = try harness.kvctl(
             "rollout", "start", "config/a", "--from", harness.path("new"), "--to", "10%")
         #expect(second.code == 1 && second.errors.contains("kvctl rollout promote"))
-        // A change of a stable value that the rollout knows nothing of isn't undone by it.
+        // A promotion must not overwrite a stable value that changed after staging.
         _ = try harness.kvctl("put", "config/a", "urgent")
         let late = try harness.kvctl("rollout", "promote", "config")
         #expect(late.code == 1 && late.errors.contains("config/a changed since"), "\(late.errors)")
@@ -66,7 +66,7 @@ struct RolloutCommandTests {
         #expect(try harness.kvctl("get", "config/a", "--raw").output == "better")
     }
 
-    @Test("a promotion undoes nobody's change, and loses nothing later")
+    @Test("a promotion is rejected if it would undo a change or could be reverted later")
     func promotion() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.script("mkdir $DIR/new; printf 2 > $DIR/new/a; printf 2 > $DIR/new/b")
@@ -95,7 +95,7 @@ struct RolloutCommandTests {
         #expect(try refusal(of: "ruled").contains("nothing was written"))
         #expect(try harness.kvctl("get", "ruled/a", "--raw").output == "1")
 
-        // The key of the folder's own name isn't below it.
+        // The key named like the directory is outside the rollout's prefix.
         _ = try harness.script("printf x > $DIR/new/%value")
         let own = try harness.kvctl(
             "rollout", "start", "own", "--from", harness.path("new"), "--to", "10%")
@@ -106,7 +106,7 @@ struct RolloutCommandTests {
         )
     }
 
-    @Test("a refusal stops the rollout that brought the value, and no other")
+    @Test("a failure report stops only the rollout that delivered the value")
     func blame() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.script(
@@ -128,9 +128,9 @@ struct RolloutCommandTests {
         try await eventually("it runs") { try status("m").contains("web-1") }
         try start("m/b", "good")
         try await eventually("it has the good value") { try status("m/b").contains("new values") }
-        // Somebody else's mistake isn't the rollout's.
+        // A bad stable value is not attributed to the rollout.
         _ = try harness.kvctl("put", "m/c", "BAD")
-        try await eventually("it refuses that") {
+        try await eventually("the subscriber reports the failure") {
             try status("m").contains("failed with exit code")
         }
         #expect(try !status("m/b").contains("STOPPED"))
@@ -143,7 +143,9 @@ struct RolloutCommandTests {
         #expect(try harness.kvctl("get", "m/b/x", "--raw").output == "2")
     }
 
-    @Test("an instance that can't start its command refuses, and what is no rollout can be ended")
+    @Test(
+        "a subscriber that cannot start its command reports a failure, and an invalid rollout can be aborted"
+    )
     func troubles() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.script(

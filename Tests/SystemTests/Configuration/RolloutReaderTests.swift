@@ -6,10 +6,11 @@ import KVConfiguration
 import KVRollouts
 import Testing
 
-/// Who reads a configuration takes part in its rollouts: a program in Swift, and the agent's templates.
-@Suite("Readers of a rollout", .serialized)
+/// Rollouts to a Swift application and to the agent's templates.
+@Suite("Rollout subscribers", .serialized)
 struct RolloutReaderTests {
-    @Test("a program gets the new values, refuses them, and has the old ones back")
+    @Test(
+        "an application receives staged values, reports a failure, and reverts to the stable ones")
     func program() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "config/limit", "10")
@@ -44,7 +45,7 @@ struct RolloutReaderTests {
         await client.shutdown()
     }
 
-    @Test("templates of the agents that a rollout names have the new values")
+    @Test("the templates of targeted agents render the staged values")
     func templates() async throws {
         let harness = try await AgentHarness()
         try await harness.put("config/limit", "10")
@@ -72,13 +73,13 @@ struct RolloutReaderTests {
         try await eventually("it has the new value: \(harness.log)") {
             harness.read("limit") == "20"
         }
-        try await eventually("its node says so") {
+        try await eventually("the agent reports its status") {
             try kvctl("rollout", "status", "config").contains("n1")
         }
         _ = try kvctl("rollout", "abort", "config")
         try await eventually("it has the old value again") { harness.read("limit") == "10" }
 
-        // A command that fails refuses what the file holds.
+        // A failed reload command is reported as a rollout failure.
         try harness.write("99", to: "new/limit")
         _ = try kvctl("rollout", "start", "config", "--from", new.path, "--to", "tier=canary")
         try await eventually("it is stopped: \(harness.log)") {
@@ -86,7 +87,7 @@ struct RolloutReaderTests {
         }
         try await eventually("it has the old value again") { harness.read("limit") == "10" }
 
-        // Another try of the same values is refused again, and nobody else gets them.
+        // Retrying the same values fails again, and they are not promoted.
         _ = try kvctl("rollout", "widen", "config", "--to", "100%")
         try await eventually("it is stopped again: \(harness.log)") {
             try kvctl("rollout", "status", "config").contains("refused by n1")
@@ -94,7 +95,7 @@ struct RolloutReaderTests {
         #expect(try kvctl("rollout", "promote", "config").isEmpty)
         #expect(try await harness.stored("config/")["config/limit"] == "10")
         _ = try kvctl("rollout", "abort", "config")
-        try await eventually("nothing is wrong any more: \(harness.log)") {
+        try await eventually("the failure is cleared: \(harness.log)") {
             try !kvctl("rollout", "status", "config").contains("REFUSES")
         }
     }

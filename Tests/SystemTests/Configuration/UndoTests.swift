@@ -4,7 +4,7 @@ import Testing
 
 @Suite("kvctl undo and history purge", .serialized)
 struct UndoTests {
-    /// A cluster whose version has risen: a purge waits for that.
+    /// Starts a cluster and waits for the cluster version that a purge needs.
     private func start(size: Int = 1) async throws -> KvctlHarness {
         let harness = try await KvctlHarness(size: size)
         try await eventually("cluster version 6", limit: .seconds(60)) {

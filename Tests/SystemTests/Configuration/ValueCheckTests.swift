@@ -2,7 +2,7 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Whoever asks beforehand hears what a write would be told.
+/// `CheckValues` returns the same validation errors as a write.
 @Suite("Values checked without being written", .needs(.curl), .serialized)
 struct ValueCheckTests {
     private func call(
@@ -24,7 +24,7 @@ struct ValueCheckTests {
         ["kvs": values.map { ["key": base64($0.0), "value": base64($0.1)] }]
     }
 
-    @Test("those that a rule refuses are named, and long work is done in parts")
+    @Test("CheckValues names the invalid values, and stops early on expensive input")
     func faults() async throws {
         let harness = try await KvctlHarness()
         let cluster = harness.cluster
@@ -38,7 +38,7 @@ struct ValueCheckTests {
         #expect(written.errors.contains(faults[0]["reason"] ?? "?"))
         #expect(try harness.kvctl("get", "config/port").code == 1)
 
-        // Each of these takes a while.
+        // Each of these values is expensive to match.
         let pattern = "(a|aa|aaa)+(a|aa|aaa)+(a|aa|aaa)+$"
         _ = try harness.kvctl("rules", "set", "slow/", "pattern", pattern)
         let slow = [(String, String)](
@@ -49,7 +49,9 @@ struct ValueCheckTests {
         #expect((part["faults"] as? [Any])?.count == checked)
     }
 
-    @Test("only who may write the keys is answered", .needs(.etcdctl)) func rights() async throws {
+    @Test("CheckValues requires write permission on the keys", .needs(.etcdctl)) func rights()
+        async throws
+    {
         let cluster = try await ProcessCluster.withUsers(size: 1)
         let login = ["name": "alice", "password": "secret"]
         let token = try #require(

@@ -1,7 +1,7 @@
 import ProcessSupport
 import Foundation
 
-/// Puts of numbered keys through several members, and which of them were acknowledged.
+/// Puts numbered keys through several members, and records the acknowledged ones.
 final class AcknowledgedLoad: Sendable {
     private actor Ledger {
         var acknowledged: [String: String] = [:]
@@ -32,7 +32,7 @@ final class AcknowledgedLoad: Sendable {
         func add(_ task: Task<Void, Never>) { tasks.append(task) }
     }
 
-    /// Two writers for each port.
+    /// Starts two writers for each port.
     func start(on ports: [Int]) async {
         for (number, port) in (ports + ports).enumerated() {
             await writers.add(Task { await self.write("load/\(port)-\(number)", to: port) })
@@ -43,7 +43,7 @@ final class AcknowledgedLoad: Sendable {
         var number = 0
         while await !ledger.isOver {
             guard let client = try? await RawClient.connect(port: port) else {
-                // Nobody listens while the member is down: there is nothing to wait for but time.
+                // The member is down; retry after a pause.
                 try? await Task.sleep(for: .milliseconds(20))
                 continue
             }
@@ -61,7 +61,7 @@ final class AcknowledgedLoad: Sendable {
         }
     }
 
-    /// Waits until so many puts were acknowledged.
+    /// Waits until `count` puts have been acknowledged.
     func wait(for count: Int) async throws {
         try await eventually("\(count) puts are acknowledged", limit: .seconds(60)) {
             await self.ledger.acknowledged.count >= count
@@ -71,10 +71,10 @@ final class AcknowledgedLoad: Sendable {
     /// Puts acknowledged so far.
     var count: Int { get async { await ledger.acknowledged.count } }
 
-    /// The longest time in which nothing was acknowledged, since this was last asked.
+    /// The longest time without an acknowledgement since the previous call.
     func takeGap() async -> Duration { await ledger.takeGap() }
 
-    /// Ends the load and returns what was acknowledged.
+    /// Stops the load, and returns the acknowledged pairs.
     func stop() async -> [String: String] {
         await ledger.end()
         for task in await writers.tasks { await task.value }

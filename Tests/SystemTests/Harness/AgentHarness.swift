@@ -3,7 +3,7 @@ import Foundation
 import KVClient
 import Testing
 
-/// A cluster with an agent beside it, whose files stand in a folder of the test's.
+/// A cluster and an agent whose files are in a test directory.
 final class AgentHarness {
     let cluster: ProcessCluster
     let store: KVClient
@@ -37,7 +37,7 @@ final class AgentHarness {
             ] + arguments, in: cluster.folder)
     }
 
-    /// Ends the agent as systemd does, and waits for its end.
+    /// Stops the agent with SIGTERM, as systemd does, and waits for it to exit.
     func stop() async throws {
         let agent = try #require(agent)
         agent.send(SIGTERM)
@@ -54,12 +54,12 @@ final class AgentHarness {
 
     var log: String { agent?.errors ?? "" }
 
-    /// What the agent answers over HTTP.
+    /// The body of the agent's HTTP response.
     func get(_ path: String) throws -> String {
         try run("curl", ["-s", "-m", "5", "http://127.0.0.1:\(httpPort)\(path)"]).output
     }
 
-    /// The values of keys, by their names.
+    /// The values under a prefix, by key.
     func stored(_ prefix: String) async throws -> [String: String] {
         let pairs = try await store.range(.keys(.prefix(prefix))).kvs
         return Dictionary(uniqueKeysWithValues: pairs.map { ($0.keyText, $0.valueText) })
