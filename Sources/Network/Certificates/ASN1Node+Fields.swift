@@ -2,7 +2,7 @@ import ByteCoding
 import SwiftASN1
 
 extension ASN1Node {
-    /// The elements of a constructed node.
+    /// Returns the child nodes of a constructed node.
     func fields(atLeast count: Int = 0) throws(MalformedBytes) -> [ASN1Node] {
         guard case .constructed(let nodes) = content else {
             throw MalformedBytes("a field has the wrong type")
@@ -17,7 +17,7 @@ extension ASN1Node {
         if case .primitive(let bytes) = content { bytes } else { [] }
     }
 
-    /// A serial number without leading zeros.
+    /// Returns the node's serial number without leading zeros.
     func serialNumber() throws(MalformedBytes) -> [UInt8] {
         guard identifier == .integer else { throw MalformedBytes("a serial number is missing") }
         return Array(primitiveBytes.drop { $0 == 0 })
@@ -29,7 +29,7 @@ extension ASN1Node {
 }
 
 extension MalformedBytes {
-    /// Drops the library's description, which may quote its input.
+    /// Converts a decoding error, and drops the library's description, which may quote its input.
     init(decoding error: any Error) {
         self = error as? MalformedBytes ?? MalformedBytes("it is not valid DER")
     }

@@ -29,7 +29,7 @@ package struct CalendarTime: Equatable, Sendable {
         seconds = Int64(timegm(&parts))
     }
 
-    /// For messages: `2026-12-19 10:05 UTC`.
+    /// The time formatted for messages, such as `2026-12-19 10:05 UTC`.
     package var text: String {
         var (time, parts) = (time_t(seconds), tm())
         gmtime_r(&time, &parts)

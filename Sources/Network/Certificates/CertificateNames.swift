@@ -2,7 +2,7 @@ import IPAddresses
 import SwiftASN1
 import X509
 
-/// For whom a certificate speaks: host names and addresses (its "subject alternative names").
+/// The host names and IP addresses among a certificate's subject alternative names.
 package struct CertificateNames: Equatable, Sendable {
     package var hosts: [String] = []
     package var addresses: [IPAddress] = []
@@ -11,7 +11,7 @@ package struct CertificateNames: Equatable, Sendable {
 
     package init() {}
 
-    /// Reads the extension's value.
+    /// Decodes the value of the subjectAltName extension.
     init(_ node: ASN1Node) throws {
         for field in try node.fields() {
             isPresent = true
@@ -31,18 +31,19 @@ package struct CertificateNames: Equatable, Sendable {
 
     package var isEmpty: Bool { hosts.isEmpty && addresses.isEmpty }
 
-    /// For messages.
+    /// The names as a comma-separated list for messages.
     package var text: String {
         (hosts + addresses.map(\.text)).joined(separator: ", ").onOneLine
     }
 
-    /// Whether the certificate speaks for this host, by its name or its address.
+    /// Returns whether the names cover this host name or IP address.
     package func contains(_ host: String) -> Bool {
         if let address = IPAddress(host) { return addresses.contains(address) }
         return hosts.contains { Self.matches($0, host) }
     }
 
-    /// Letters' case doesn't count, and `*` stands for the whole first part of a name (RFC 6125).
+    /// Matches a host name against a pattern, ignoring case. `*` matches the whole first label (RFC
+    /// 6125).
     package static func matches(_ pattern: String, _ host: String, partialWildcards: Bool = false)
         -> Bool
     {

@@ -1,27 +1,27 @@
-// Certificates: what certificates, their files and revocation lists say.
+// Certificates: parsing of X.509 certificates, PEM files and revocation lists.
 //
-// TLS itself checks signatures. This module reads the rest, to decide who may come in, to say in words
-// why somebody may not, and to make the certificates of `--auto-tls`.
+// The TLS library verifies signatures. This module reads the other fields, to decide which peers to
+// admit and to explain a rejection. It also generates the certificates for `--auto-tls`.
 //
-// Promises. Pure values, no files and no clock. Whatever the bytes are, reading them ends with a value or
-// with `MalformedBytes`. Nothing here keeps or prints a private key.
+// Guarantees: the module uses only values, with no files and no clock. Parsing any input returns a
+// value or throws `MalformedBytes`. No private key is retained or printed.
 
 import ByteCoding
 import IPAddresses
 import SwiftASN1
 import X509
 
-/// What a certificate says of itself (RFC 5280).
+/// The fields of a certificate that Martlet uses (RFC 5280).
 package struct CertificateFacts: Equatable, Sendable {
-    /// Its number among those of its issuer, without leading zeros.
+    /// The serial number, without leading zeros.
     package var serial: [UInt8]
     package var subject: DistinguishedName
     package var issuer: DistinguishedName
-    /// Seconds since 1970.
+    /// The validity period, in seconds since 1970.
     package var notBefore: Int64
     package var notAfter: Int64
     package var names = CertificateNames()
-    /// The DER of its SubjectPublicKeyInfo.
+    /// The DER encoding of the SubjectPublicKeyInfo.
     package let publicKey: [UInt8]
     /// Nil if the certificate does not restrict its extended key usage.
     private var usages: [ExtendedKeyUsage.Usage]?
@@ -31,10 +31,10 @@ package struct CertificateFacts: Equatable, Sendable {
         case serverAuth, clientAuth
     }
 
-    /// Reads a certificate's DER.
+    /// Decodes a DER certificate.
     ///
-    /// Decodes field by field, because `X509.Certificate` rejects RSA-PSS signatures and RSA keys
-    /// below 2048 bits, which etcd accepts.
+    /// It decodes field by field, because `X509.Certificate` rejects RSA-PSS signatures and RSA
+    /// keys below 2048 bits, which etcd accepts.
     package init(_ bytes: [UInt8]) throws(MalformedBytes) {
         do {
             self = try Self(signed: DER.parse(bytes).fields(atLeast: 3)[0])
@@ -43,7 +43,7 @@ package struct CertificateFacts: Equatable, Sendable {
         }
     }
 
-    /// Reads a TBSCertificate (section 4.1).
+    /// Decodes a TBSCertificate (section 4.1).
     private init(signed: ASN1Node) throws {
         let fields = Array(try signed.fields().drop { $0.hasContextTag(0) })
         guard fields.count >= 6 else { throw MalformedBytes("a field is missing") }
@@ -70,17 +70,18 @@ package struct CertificateFacts: Equatable, Sendable {
         }
     }
 
-    /// Whether its extended key usage permits `purpose`.
+    /// Returns whether the extended key usage permits `purpose`.
     package func allows(_ purpose: Purpose) -> Bool {
         guard let usages else { return true }
         return usages.contains(.any)
             || usages.contains(purpose == .serverAuth ? .serverAuth : .clientAuth)
     }
 
-    /// Whether it identifies the server that was dialled as `host` and reached at `address`.
+    /// Returns whether the certificate identifies the server that was dialled as `host` and reached
+    /// at `address`.
     ///
-    /// Beyond what etcd accepts, the address suffices, a wildcard may cover part of a label, and
-    /// the common name is used if there are no alternative names.
+    /// This is more lenient than etcd: the address suffices, a wildcard may cover part of a label,
+    /// and the common name is used if there are no alternative names.
     package func identifiesServer(_ host: String, at address: String?) -> Bool {
         if names.contains(host) || address.map(names.contains) == true { return true }
         guard IPAddress(host) == nil else { return false }
@@ -88,10 +89,10 @@ package struct CertificateFacts: Equatable, Sendable {
         return patterns.contains { CertificateNames.matches($0, host, partialWildcards: true) }
     }
 
-    /// Whether it vouches for itself.
+    /// Whether the subject and the issuer are the same.
     package var isSelfSigned: Bool { subject == issuer }
 
-    /// The number as `openssl x509 -serial` prints it.
+    /// The serial number as `openssl x509 -serial` prints it.
     package var serialText: String { Self.hexadecimal(serial) }
 
     package static func hexadecimal(_ bytes: [UInt8]) -> String {
@@ -100,19 +101,19 @@ package struct CertificateFacts: Equatable, Sendable {
             : bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16, uppercase: true) }.joined()
     }
 
-    /// Names it in a message.
+    /// The subject and serial number, which identify the certificate in messages.
     package var title: String {
         let owner = subject.text.isEmpty ? names.text : subject.text
         return "\"\(owner)\" (serial \(serialText))"
     }
 }
 
-/// Whom a certificate belongs to, or who issued it.
+/// The name of a certificate's subject or issuer.
 package struct DistinguishedName: Hashable, Sendable {
     package private(set) var commonName: String?
-    /// Like `CN=node1,O=Example`.
+    /// The name as text, such as `CN=node1,O=Example`.
     package private(set) var text = ""
-    /// Types and values, alternating, without differences in case, spacing and string type.
+    /// Alternating attribute types and values, normalized for case, spacing and string type.
     private var normalized: [[UInt8]] = []
 
     private static let labels: [ASN1ObjectIdentifier: String] = [
@@ -152,10 +153,10 @@ package struct DistinguishedName: Hashable, Sendable {
 }
 
 extension String {
-    /// A longer one is cut.
+    /// `onOneLine` truncates after this many Unicode scalars.
     private static let maxLineCount = 200
 
-    /// For messages: a stranger's certificate must not write lines of its own into the log.
+    /// The string sanitized for messages, so that an untrusted certificate cannot inject log lines.
     var onOneLine: String {
         let plain = unicodeScalars.prefix(Self.maxLineCount + 1).map { scalar in
             scalar.isBreaking ? "?" : String(scalar)
@@ -166,7 +167,7 @@ extension String {
 }
 
 extension Unicode.Scalar {
-    /// Whether it moves the cursor, or turns the text around that follows.
+    /// Whether the scalar can move the cursor or change the direction of the following text.
     package var isBreaking: Bool {
         switch properties.generalCategory {
         case .control, .format, .lineSeparator, .paragraphSeparator: true

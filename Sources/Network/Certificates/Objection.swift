@@ -1,15 +1,15 @@
-/// Why a certificate is turned down, in words: which one, which name, which date.
+/// The reason why a certificate is rejected, with the details for the error message.
 package enum CertificateObjection: Error, Equatable, Sendable, CustomStringConvertible {
     case expired(CertificateFacts)
     case notYetValid(CertificateFacts)
-    /// None of the authorities in `file` has issued it.
+    /// No CA in `file` has issued the certificate.
     case unknownIssuer(CertificateFacts, file: String)
     case revoked(CertificateFacts, at: Int64, file: String)
-    /// It speaks for others than for `host`.
+    /// The certificate's names do not cover `host`.
     case otherName(CertificateFacts, host: String)
-    /// Its common name is none of `allowed`, which `setting` lists.
+    /// The certificate has none of the `allowed` names that `setting` lists.
     case nameNotAllowed(CertificateFacts, setting: String, allowed: [String])
-    /// Its extended key usage excludes this side of the connection.
+    /// The certificate's extended key usage excludes this side of the connection.
     case wrongPurpose(CertificateFacts, needed: CertificateFacts.Purpose)
     /// Path validation failed at this certificate.
     case invalid(CertificateFacts, reason: String)
@@ -20,15 +20,15 @@ package enum CertificateObjection: Error, Equatable, Sendable, CustomStringConve
         case .expired(let facts):
             "the certificate \(facts.title) expired on \(Self.date(facts.notAfter)); renew it"
         case .notYetValid(let facts):
-            "the certificate \(facts.title) isn't valid before \(Self.date(facts.notBefore)); "
+            "the certificate \(facts.title) is not valid before \(Self.date(facts.notBefore)); "
                 + "check the clocks of both machines"
         case .unknownIssuer(let facts, let file):
             facts.isSelfSigned
-                ? "the certificate \(facts.title) has signed itself, and isn't in \(file)"
+                ? "the certificate \(facts.title) is self-signed and is not in \(file)"
                 : "the certificate \(facts.title) was issued by \"\(facts.issuer.text)\", whose "
-                    + "certificate isn't in \(file)"
+                    + "certificate is not in \(file)"
         case .revoked(let facts, let time, let file):
-            "the certificate \(facts.title) was revoked on \(Self.date(time)), as \(file) says"
+            "the certificate \(facts.title) was revoked on \(Self.date(time)), according to \(file)"
         case .otherName(let facts, let host):
             "the certificate \(facts.title) is for "
                 + (facts.names.isEmpty ? "no host" : facts.names.text) + ", not for \(host)"
@@ -47,7 +47,7 @@ package enum CertificateObjection: Error, Equatable, Sendable, CustomStringConve
 
     private static func date(_ seconds: Int64) -> String { CalendarTime(seconds: seconds).text }
 
-    /// Whether a certificate is out of its time.
+    /// Returns the rejection for a certificate that has expired or is not yet valid, or else nil.
     package static func dates(of facts: CertificateFacts, now: Int64) -> CertificateObjection? {
         if now > facts.notAfter { return .expired(facts) }
         return now < facts.notBefore ? .notYetValid(facts) : nil

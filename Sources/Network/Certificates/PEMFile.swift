@@ -1,13 +1,13 @@
 import JSONCoding
 import SwiftASN1
 
-/// The blocks of a PEM file (RFC 7468). What stands around them is passed over: explanations that
-/// `openssl` writes in front, byte-order marks, and the line ends of Windows.
+/// The blocks of a PEM file (RFC 7468). Text outside the blocks is ignored, such as the
+/// descriptions that `openssl` writes, as are byte-order marks and Windows line endings.
 ///
 /// `PEMDocument` cannot do the splitting: it rejects lines that are not exactly 64 characters long.
 package struct PEMFile: Sendable {
     package struct Block: Sendable {
-        /// Like `CERTIFICATE`.
+        /// The block's type, such as `CERTIFICATE`.
         package var label: String
         package var bytes: [UInt8]
 
@@ -16,14 +16,14 @@ package struct PEMFile: Sendable {
             self.bytes = bytes
         }
 
-        /// The block alone, as every program reads it.
+        /// The block in canonical PEM form, which every parser accepts.
         package var text: [UInt8] {
             Array((PEMDocument(type: label, derBytes: bytes).pemString + "\n").utf8)
         }
     }
 
     package private(set) var blocks: [Block] = []
-    /// Labels of blocks that end too early, or hold something else than base64.
+    /// The labels of blocks that are truncated or contain invalid base64.
     package private(set) var damaged: [String] = []
 
     package init(_ bytes: [UInt8]) {
@@ -35,7 +35,7 @@ package struct PEMFile: Sendable {
                 open = (label, [], false)
             } else if let label = Self.label(of: text, "-----END "), let block = open {
                 open = nil
-                // A key with headers is encrypted by its old way; nothing of it can be read here.
+                // Header lines mark a key with legacy encryption, which cannot be read here.
                 if block.isEncrypted {
                     blocks.append(Block(label: "ENCRYPTED PRIVATE KEY", bytes: []))
                 } else if label == block.label, let content = Base64.decode(block.letters) {

@@ -10,10 +10,12 @@ package struct RevocationList: Equatable, Sendable {
 
     package init() {}
 
-    /// Reads a list's DER, or a PEM file with one list or more.
+    /// Decodes one DER list, or a PEM file with one or more lists.
     package init(_ bytes: [UInt8]) throws(MalformedBytes) {
         let file = PEMFile(bytes)
-        guard !file.damaged.contains("X509 CRL") else { throw MalformedBytes("a block is damaged") }
+        guard !file.damaged.contains("X509 CRL") else {
+            throw MalformedBytes("a PEM block is malformed")
+        }
         let lists = file.blocks.filter { $0.label == "X509 CRL" }
         do {
             for list in lists.isEmpty ? [bytes] : lists.map(\.bytes) { try add(list) }
@@ -22,7 +24,7 @@ package struct RevocationList: Equatable, Sendable {
         }
     }
 
-    /// Ignores a line break that an editor or a secret store appended to the DER.
+    /// Parses DER, ignoring a trailing newline that an editor or a secret store appended.
     private static func parse(_ bytes: [UInt8]) throws -> ASN1Node {
         for end: [UInt8] in [[0x0d, 0x0a], [0x0a]] where bytes.suffix(end.count) == end[...] {
             if let node = try? DER.parse(bytes.dropLast(end.count) as ArraySlice) { return node }
@@ -47,13 +49,14 @@ package struct RevocationList: Equatable, Sendable {
 
     package var count: Int { revocations.values.reduce(0) { $0 + $1.count } }
 
-    /// When a leaf certificate was revoked. As in etcd, only the serial number is compared.
+    /// Returns when a leaf certificate was revoked. As in etcd, only the serial number is compared.
     package func revocation(of certificate: CertificateFacts) -> Int64? {
         revocations.values.compactMap { $0[certificate.serial] }.min()
     }
 
-    /// When a CA's certificate was revoked by its issuer. CAs that number certificates sequentially
-    /// share serial numbers, and revoking one client must not lock out all the others.
+    /// Returns when a CA's certificate was revoked by its issuer. The issuer must match, because
+    /// CAs that number certificates sequentially share serial numbers, and revoking one client must
+    /// not lock out all the others.
     package func revocation(ofCA certificate: CertificateFacts) -> Int64? {
         revocations[certificate.issuer]?[certificate.serial]
     }

@@ -4,14 +4,14 @@ import IPAddresses
 import SwiftASN1
 import X509
 
-/// A certificate that vouches for itself, as `--auto-tls` makes them: for encryption without files.
+/// Generates a self-signed certificate, with which `--auto-tls` provides encryption without files.
 package struct SelfSignedCertificate: Sendable {
     package var commonName: String
-    /// Names and addresses that it speaks for.
+    /// The host names and IP addresses that the certificate covers.
     package var hosts: [String]
-    /// 16 random bytes.
+    /// The serial number, which is 16 random bytes.
     package var serial: [UInt8]
-    /// Seconds since 1970.
+    /// The validity period, in seconds since 1970.
     package var notBefore: Int64
     package var notAfter: Int64
 
@@ -31,7 +31,8 @@ package struct SelfSignedCertificate: Sendable {
         return (try signed(with: Certificate.PrivateKey(key)), Array(key.derRepresentation))
     }
 
-    /// The certificate's DER, signed with the Ed25519 key of a 32-byte seed: always the same bytes.
+    /// Returns a deterministic DER certificate, signed with the Ed25519 key derived from a 32-byte
+    /// seed.
     package func reproducible(seed: [UInt8]) throws -> [UInt8] {
         try signed(with: .init(Curve25519.Signing.PrivateKey(rawRepresentation: seed)))
     }

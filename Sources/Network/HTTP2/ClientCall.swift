@@ -1,16 +1,16 @@
 import NIOCore
 import Synchronization
 
-/// What is to be called, and how.
+/// The method, metadata and timeout of a gRPC call.
 public struct GRPCRequest: Sendable {
     /// The method's path, such as `/etcdserverpb.KV/Put`.
     public var path: String
     /// Extra header fields with lower-case names, such as `token`.
     public var metadata: [(name: String, value: String)]
-    /// How long to wait for the end of the call; nil means for ever. The server is told.
+    /// The timeout for the whole call, which is also sent to the server; nil for none.
     public var timeoutNanoseconds: Int64?
 
-    /// A request from its parts.
+    /// Creates a request for the method at `path`.
     public init(
         path: String, metadata: [(name: String, value: String)] = [],
         timeoutNanoseconds: Int64? = nil
@@ -21,9 +21,9 @@ public struct GRPCRequest: Sendable {
     }
 }
 
-/// A call on its way, owned by the handler and used on its event loop only.
+/// A call in progress, owned by the handler and used only on its event loop.
 final class ClientCall {
-    /// Where the answer goes.
+    /// The destination of the response.
     enum Receiver {
         case unary(UnaryReceiver)
         case stream(GRPCClientStream.Mailbox)
@@ -33,12 +33,12 @@ final class ClientCall {
     let receiver: Receiver
     /// The message of a unary call, until it is sent.
     var message: [UInt8]?
-    /// Nil until the call may open a stream.
+    /// Nil until the call has opened a stream.
     var streamID: StreamID?
-    /// True once a flush has handed the request's bytes to the socket.
+    /// True once a flush has passed the request's bytes to the socket.
     var isFlushed = false
     var timeout: Scheduled<Void>?
-    /// What a stream wants sent before its call may open a stream.
+    /// Messages of a streaming call that are queued until its stream is open.
     var waitingMessages = CircularBuffer<[UInt8]>()
     var wantsEnd = false
 
@@ -49,7 +49,7 @@ final class ClientCall {
     }
 }
 
-/// Takes the one message of a unary answer, then resumes the caller.
+/// Collects the single message of a unary response, then resumes the caller.
 final class UnaryReceiver {
     typealias Answer = Result<[UInt8], GRPCCallError>
 
@@ -73,7 +73,7 @@ final class UnaryReceiver {
                 return continuation.resume(returning: .failure(error))
             }
             guard let message, !hasTooMany else {
-                let text = "a unary answer without exactly one message"
+                let text = "a unary response must have exactly one message"
                 let error = GRPCCallError(
                     reach: .outcomeUnknown, status: GRPCStatus(.internal, text))
                 return continuation.resume(returning: .failure(error))
@@ -85,7 +85,7 @@ final class UnaryReceiver {
     }
 }
 
-/// Tells a call that its task was cancelled, also before the event loop has heard of the call.
+/// Records that a call's task was cancelled, even before the event loop has seen the call.
 final class CancellationFlag: Sendable {
     private let value = Atomic<Bool>(false)
 

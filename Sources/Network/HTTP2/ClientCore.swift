@@ -1,26 +1,26 @@
 import EtcdWire
 import NIOCore
 
-/// gRPC on the client's side of an `Engine`: response heads are judged, and each call ends exactly
-/// once.
+/// The client side of gRPC on an `Engine`. It validates response headers, and ends each call
+/// exactly once.
 package struct ClientCore: ~Copyable {
-    /// What the owner has to react to.
+    /// An event that the owner must handle.
     package enum Event {
-        /// Everything received is used up.
+        /// All received bytes are consumed.
         case needsBytes
-        /// A message of an answer.
+        /// A response message arrived.
         case message(StreamID, tag: UInt64, [UInt8])
-        /// A call is over; nothing more comes for its tag.
+        /// A call has ended, and no more events follow for its tag.
         case finished(tag: UInt64, Outcome)
-        /// A long queue of unsent bytes has become short.
+        /// A stream's backlog of unsent bytes has fallen below the threshold.
         case drained(StreamID, tag: UInt64)
-        /// More streams may be allowed than before.
+        /// The server's settings arrived, and may allow more streams.
         case settled
-        /// The server takes no new calls on this connection.
+        /// The server accepts no new calls on this connection.
         case draining
-        /// The server answered a PING.
+        /// The server acknowledged a PING.
         case pingAnswered
-        /// The connection is over: write what is outbound and close.
+        /// The connection has failed. Write the outbound bytes and close it.
         case failed(HTTP2ConnectionError)
     }
 
@@ -28,12 +28,12 @@ package struct ClientCore: ~Copyable {
     package enum Outcome: Equatable {
         /// The server's status and extra trailers.
         case answered(GRPCStatus, trailers: [ResponseField])
-        /// No complete answer came.
+        /// No complete response arrived.
         case failed(GRPCCallError)
     }
 
     package var engine: Engine<ResponseVerdict>
-    /// Calls that ended behind the event that was handed out last.
+    /// Ended calls whose events are yet to be returned.
     private var finished = CircularBuffer<(tag: UInt64, outcome: Outcome)>()
 
     package init(limits: HTTP2Limits) {
@@ -41,10 +41,10 @@ package struct ClientCore: ~Copyable {
         engine.start()
     }
 
-    /// True if the server lets us open one more stream now.
+    /// Whether the server's concurrency limit allows another stream now.
     package var canOpenStream: Bool { engine.streams.count < engine.peerMaximumStreams }
 
-    /// The next event.
+    /// Returns the next event, or `.needsBytes` if there is none.
     package mutating func nextEvent() -> Event {
         while true {
             if let (tag, outcome) = finished.popFirst() { return .finished(tag: tag, outcome) }
@@ -78,7 +78,7 @@ package struct ClientCore: ~Copyable {
     private static var noTrailers: GRPCCallError {
         GRPCCallError(
             reach: .outcomeUnknown,
-            status: GRPCStatus(.internal, "the answer ended without a status"))
+            status: GRPCStatus(.internal, "the response ended without a status"))
     }
 
     private mutating func handleHeaders(
@@ -100,8 +100,8 @@ package struct ClientCore: ~Copyable {
         }
     }
 
-    /// Ends a call. If its stream is still open, the server no longer listens or has broken off:
-    /// what we might still send is of no use.
+    /// Ends a call. A stream that is still open is reset, because the server no longer reads from
+    /// it.
     private mutating func finish(_ id: StreamID, _ tag: UInt64, _ outcome: Outcome) {
         engine.resetStream(id, .noError)
         finished.append((tag, outcome))

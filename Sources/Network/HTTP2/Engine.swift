@@ -1,11 +1,12 @@
 import NIOCore
 import NIOHPACK
 
-/// HTTP/2 of one connection, either end, as a value: bytes in, events and bytes out.
+/// The HTTP/2 state machine for either end of one connection. It does no I/O: it consumes bytes,
+/// and produces events and bytes.
 ///
-/// The owner calls `receive`, then `nextEvent` until it returns `.needsBytes`, reacts to each event
-/// with the `send…` methods, and at the end of the batch writes what `outbound` has gathered.
-/// `Parsed` is what the owner makes of a decoded header block.
+/// The owner calls `receive`, then `nextEvent` until it returns `.needsBytes`. It handles each
+/// event with the `send…` methods, and writes `outbound` at the end of the batch. `Parsed` is the
+/// owner's representation of a decoded header block.
 package struct Engine<Parsed>: ~Copyable {
     /// Which end of the connection this is.
     enum Role {
@@ -13,9 +14,9 @@ package struct Engine<Parsed>: ~Copyable {
         case client
     }
 
-    /// What the received bytes meant.
+    /// An event decoded from the received bytes.
     enum Event {
-        /// Everything received is used up.
+        /// All received bytes are consumed.
         case needsBytes
         /// The peer opened a stream (server only).
         case opened(StreamID, Parsed, isEnd: Bool)
@@ -23,31 +24,32 @@ package struct Engine<Parsed>: ~Copyable {
         case headers(StreamID, tag: UInt64, Parsed, opening: Bool, isEnd: Bool)
         /// A complete gRPC message; `isLast` when nothing can follow it.
         case message(StreamID, tag: UInt64, [UInt8], isLast: Bool)
-        /// The peer is done, and its last message was handed out before.
+        /// The peer ended the stream, and its last message was already delivered.
         case ended(StreamID, tag: UInt64)
-        /// The body is not what we take; the stream is still open and the owner must end it.
+        /// The body is malformed or exceeds a limit. The stream is still open, and the owner must
+        /// end it.
         case violated(StreamID, tag: UInt64, MessageViolation)
-        /// The stream is gone.
+        /// The stream was reset.
         case reset(StreamID, tag: UInt64, HTTP2ErrorCode, isOurs: Bool)
-        /// A long queue of unsent bytes has become short.
+        /// A stream's backlog of unsent bytes has fallen below the threshold.
         case drained(StreamID, tag: UInt64)
-        /// The peer will open no more streams and serve none above the last one.
+        /// The peer sent GOAWAY: it opens no more streams and serves none above `lastStreamID`.
         case goAway(lastStreamID: StreamID, HTTP2ErrorCode)
         /// The peer changed its settings.
         case settled
-        /// The peer answered our PING.
+        /// The peer acknowledged our PING.
         case pingAnswered(UInt64)
-        /// The connection is over: write what is outbound and close.
+        /// The connection has failed. Write the outbound bytes and close it.
         case failed(HTTP2ConnectionError)
     }
 
-    /// A graceful end comes in two steps (RFC 9113 section 6.8), so that no request which is
-    /// already under way is lost.
+    /// The state of a graceful shutdown. It takes two steps (RFC 9113 section 6.8), so that no
+    /// request in flight is lost.
     enum Shutdown {
         case none
-        /// GOAWAY with the largest id is sent; requests in flight still count.
+        /// A GOAWAY with the maximum ID was sent. Requests in flight are still accepted.
         case announced
-        /// The last stream is named; newer ones are refused.
+        /// A GOAWAY with the last stream's ID was sent. Newer streams are refused.
         case final
     }
 
@@ -57,12 +59,13 @@ package struct Engine<Parsed>: ~Copyable {
     var decoder: HeaderDecoder<Parsed>
     package var streams = StreamTable()
     var recentlyReset = RecentlyReset()
-    /// Frames to write; the owner takes it with `takeOutbound`.
+    /// The frames to write, which the owner takes with `takeOutbound`.
     var outbound = ByteBuffer()
 
-    /// The newest stream of the peer that was looked at; what GOAWAY names.
+    /// The last peer stream that was processed, which GOAWAY reports.
     var lastPeerStreamID: UInt32 = 0
-    /// The newest stream of the peer, refused ones included; above it all are idle.
+    /// The highest stream ID that the peer has used, including refused streams. All above it are
+    /// idle.
     var highestPeerStreamID: UInt32 = 0
     var nextLocalStreamID: UInt32 = 1
     var hasReceivedSettings = false
@@ -76,22 +79,22 @@ package struct Engine<Parsed>: ~Copyable {
     var peerMaximumStreams = Int.max
     var peerTableBytes = HTTP2Constant.defaultHeaderTableBytes
     var owesTableSizeUpdate = false
-    /// Whether the peer made its table of our fields smaller; then we use none for good.
+    /// Whether the peer shrank its HPACK table. The dynamic table is then never used again.
     var hasLostPeerTable = false
 
     var headerBlock: PartialHeaderBlock?
     var body: BodyCursor?
-    /// Bytes of incomplete messages, all streams together.
+    /// The total size of the incomplete messages on all streams.
     package var assemblyBytes = 0
     /// While set, a stream fails as soon as it holds more than `smallMessageBytes` of a message.
     var rejectsLargeMessages: Bool = false
     static var smallMessageBytes: Int { 1_024 }
-    /// Streams with unsent bytes, in turn.
+    /// The round-robin queue of streams with unsent bytes.
     var ready = CircularBuffer<UInt32>()
     var drained = CircularBuffer<UInt32>()
-    /// Bytes that wait in the streams' queues, all streams together.
+    /// The total size of the send queues of all streams.
     package var unsentBytes = 0
-    /// False while the socket takes no more: DATA waits in the queues.
+    /// False while the socket is full. DATA then waits in the streams' queues.
     package var isWritable = true
 
     var controlGuard: FloodGuard
@@ -105,20 +108,20 @@ package struct Engine<Parsed>: ~Copyable {
         var continuations = 0
     }
 
-    /// The part of a DATA frame that is not looked at yet.
+    /// The unprocessed part of a DATA frame.
     struct BodyCursor {
         var streamID: UInt32
         var range: Range<Int>
         var endStream: Bool
     }
 
-    /// The payload of the PING that tells when the first GOAWAY has arrived.
+    /// The payload of the PING whose acknowledgement shows that the first GOAWAY has arrived.
     static var shutdownPing: UInt64 { 0x6d61_7274_6c65_7400 }
-    /// The payload of the PING that asks a silent peer for a sign of life.
+    /// The payload of the keepalive PING that is sent to an idle peer.
     static var lifePing: UInt64 { 0x6d61_7274_6c65_7401 }
-    /// Frames are not made larger than this, so that streams take turns.
+    /// The maximum size of a sent frame, which is small enough that streams take turns.
     static var largestFrameSent: Int { 65_536 }
-    /// An idle connection keeps no larger buffer than this. No memory budget counts it.
+    /// The largest buffer that an idle connection retains. It is not charged to any memory budget.
     static var keptOutboundBytes: Int { 8_192 }
 
     init(
@@ -138,7 +141,7 @@ package struct Engine<Parsed>: ~Copyable {
             burst: limits.streamResetBurst, perSecond: limits.streamResetsPerSecond)
     }
 
-    /// Writes our half of the connection preface. Call it once, first.
+    /// Writes our half of the connection preface. Call it once, before anything else.
     mutating func start() {
         var settings: [(identifier: UInt16, value: Int)] = [
             (SettingIdentifier.initialWindowSize, limits.streamReceiveWindowBytes),
@@ -157,17 +160,17 @@ package struct Engine<Parsed>: ~Copyable {
         if increment > 0 { outbound.writeWindowUpdateFrame(0, increment: increment) }
     }
 
-    /// Takes bytes from the peer, after all events of earlier ones have been taken. The time only
-    /// fills the flood limits.
+    /// Accepts bytes from the peer. All events from earlier bytes must have been taken. The time is
+    /// used only to refill the flood limits.
     package mutating func receive(_ bytes: ByteBuffer, nowNanoseconds: UInt64) {
         guard failure == nil else { return }
-        precondition(body == nil, "received before the events were taken")
+        precondition(body == nil, "all events must be taken before more bytes are received")
         controlGuard.refill(nowNanoseconds: nowNanoseconds)
         resetGuard.refill(nowNanoseconds: nowNanoseconds)
         reader.append(bytes)
     }
 
-    /// What the received bytes mean, one event at a time.
+    /// Returns the next event from the received bytes.
     mutating func nextEvent() -> Event {
         guard failure == nil else { return .needsBytes }
         do throws(HTTP2ConnectionError) {
@@ -190,7 +193,7 @@ package struct Engine<Parsed>: ~Copyable {
         return .needsBytes
     }
 
-    /// Ends the connection because of the peer, or of us.
+    /// Fails the connection and queues a GOAWAY with the error.
     mutating func fail(_ error: HTTP2ConnectionError) {
         guard failure == nil else { return }
         failure = error
@@ -201,7 +204,7 @@ package struct Engine<Parsed>: ~Copyable {
             lastStreamID: lastPeerStreamID, error.code, reason: error.reason)
     }
 
-    /// Starts a graceful end: no new streams from the peer, open ones go on.
+    /// Starts a graceful shutdown. The peer may open no new streams, and open ones continue.
     package mutating func beginShutdown() {
         guard case .none = shutdown, failure == nil else { return }
         shutdown = .announced
@@ -210,14 +213,14 @@ package struct Engine<Parsed>: ~Copyable {
         outbound.writePingFrame(Self.shutdownPing, acknowledge: false)
     }
 
-    /// True when a graceful end is complete and the connection can be closed.
+    /// Whether a graceful shutdown is complete, so that the connection can be closed.
     var isShutDown: Bool {
         if case .final = shutdown { streams.count == 0 } else { false }
     }
 
     // MARK: Streams
 
-    /// Ends a stream with an error code; unsent bytes are dropped.
+    /// Resets a stream with an error code, and drops its unsent bytes.
     package mutating func resetStream(_ id: StreamID, _ code: HTTP2ErrorCode) {
         guard failure == nil, let slot = streams.find(id.rawValue) else { return }
         writeReset(id.rawValue, code)
@@ -229,8 +232,8 @@ package struct Engine<Parsed>: ~Copyable {
         recentlyReset.insert(id)
     }
 
-    /// Ends a stream on which the peer broke a rule. Counted like a reset by the peer itself, which
-    /// it can provoke this way ("MadeYouReset", CVE-2025-8671).
+    /// Resets a stream on which the peer violated the protocol. It counts against the peer's reset
+    /// limit, because the peer can provoke such resets ("MadeYouReset", CVE-2025-8671).
     mutating func streamError(
         _ slot: Int, _ code: HTTP2ErrorCode
     ) throws(HTTP2ConnectionError) -> Event? {
@@ -243,8 +246,8 @@ package struct Engine<Parsed>: ~Copyable {
         return isSilent ? nil : .reset(StreamID(id), tag: tag, code, isOurs: true)
     }
 
-    /// True when a server has finished the answer and only its bytes are still on their way: the
-    /// owner hears nothing more of the stream.
+    /// Returns whether a server has finished the response and is only sending its remaining bytes.
+    /// The owner gets no more events for such a stream.
     func isAnswered(_ slot: Int) -> Bool {
         role == .server && streams[slot].unsentEnd != nil
     }
@@ -260,8 +263,8 @@ package struct Engine<Parsed>: ~Copyable {
         if streams[slot].isLocalClosed { removeStream(slot) }
     }
 
-    /// Our END_STREAM is written. A server that answers before the request is complete tells the
-    /// client to stop sending (RFC 9113 section 8.1).
+    /// Closes our side after END_STREAM was written. A server that responds before the request is
+    /// complete resets the stream, so that the client stops sending (RFC 9113 section 8.1).
     mutating func closeLocal(_ slot: Int) {
         streams[slot].isLocalClosed = true
         if streams[slot].isRemoteClosed {
@@ -272,7 +275,7 @@ package struct Engine<Parsed>: ~Copyable {
         }
     }
 
-    /// True for streams that nobody has opened yet.
+    /// Returns whether a stream has not been opened yet.
     func isIdle(_ id: UInt32) -> Bool {
         let isPeers = (id % 2 == 1) == (role == .server)
         switch (role, isPeers) {
@@ -282,14 +285,15 @@ package struct Engine<Parsed>: ~Copyable {
         }
     }
 
-    /// Counts a stream that the peer opened in vain.
+    /// Counts a reset stream against the flood limit.
     mutating func countStreamReset() throws(HTTP2ConnectionError) {
         guard resetGuard.take() else {
             throw HTTP2ConnectionError(.enhanceYourCalm, "too many streams reset")
         }
     }
 
-    /// Counts a frame that costs the peer little and us something.
+    /// Counts a control frame against the flood limit. Such frames are cheap to send but cost us
+    /// work.
     mutating func countControlFrame() throws(HTTP2ConnectionError) {
         guard controlGuard.take() else {
             throw HTTP2ConnectionError(.enhanceYourCalm, "too many control frames")

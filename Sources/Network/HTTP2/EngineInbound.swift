@@ -1,6 +1,7 @@
 import NIOCore
 
-/// What a frame does, by type (RFC 9113 section 6) and by the state of its stream (section 5.1).
+/// Handles received frames, by type (RFC 9113 section 6) and by the state of their stream (section
+/// 5.1).
 extension Engine {
     mutating func handle(_ frame: FrameReader.Frame) throws(HTTP2ConnectionError) -> Event? {
         if headerBlock != nil, frame.header.type != FrameType.continuation {
@@ -52,8 +53,8 @@ extension Engine {
         }
     }
 
-    /// The payload without padding (sections 6.1 and 6.2).
-    @inline(__always)  // Called, it is given a copy of the engine: 700 bytes for each frame.
+    /// Returns the payload's range without padding (sections 6.1 and 6.2).
+    @inline(__always)  // A call would copy the engine, which is 700 bytes, for each frame.
     private func unpadded(
         _ frame: FrameReader.Frame
     ) throws(HTTP2ConnectionError) -> Range<Int> {
@@ -95,7 +96,7 @@ extension Engine {
         let endStream = header.has(FrameFlags.endStream)
         if streams[slot].promisedBodyBytes >= 0 {
             let promised = streams[slot].promisedBodyBytes - range.count
-            // Section 8.1.1: the body must be as long as content-length says.
+            // Section 8.1.1: the body's length must match content-length.
             guard promised >= 0, !endStream || promised == 0 else {
                 return try streamError(slot, .protocolError)
             }
@@ -119,7 +120,8 @@ extension Engine {
         return nil
     }
 
-    /// Goes on with a DATA frame. The owner may have ended the stream between two messages of it.
+    /// Continues processing a DATA frame. The owner may have ended the stream between two of its
+    /// messages.
     mutating func continueBody() -> Event? {
         guard var cursor = body else { return nil }
         guard let slot = streams.find(cursor.streamID) else {
@@ -148,7 +150,7 @@ extension Engine {
                 body = nil
                 closeRemote(slot)
             } else if cursor.range.isEmpty {
-                // The frame ends with its message, as nearly all do.
+                // The common case: the frame ends with its message.
                 body = nil
                 replenishStream(slot)
             } else {
@@ -171,7 +173,7 @@ extension Engine {
         }
     }
 
-    /// All bytes of a DATA frame are taken.
+    /// Completes a DATA frame whose bytes are all consumed.
     private mutating func finishBody(_ slot: Int, _ cursor: BodyCursor) -> Event? {
         body = nil
         let id = StreamID(cursor.streamID)
@@ -191,7 +193,7 @@ extension Engine {
         return nil
     }
 
-    /// Grants the peer more on a stream, except for what the owner has not consumed.
+    /// Replenishes a stream's receive window, except for the bytes that the owner has not consumed.
     private mutating func replenishStream(_ slot: Int) {
         guard !streams[slot].isRemoteClosed else { return }
         let held = streams[slot].unconsumedBytes
@@ -200,10 +202,10 @@ extension Engine {
         }
     }
 
-    /// The owner is done with bytes of messages that it was given (client only).
+    /// Marks delivered message bytes as consumed, which reopens the window (client only).
     package mutating func consume(_ id: StreamID, bytes: Int) {
         guard let slot = streams.find(id.rawValue) else { return }
-        precondition(bytes <= streams[slot].unconsumedBytes, "consumed more than was given")
+        precondition(bytes <= streams[slot].unconsumedBytes, "consumed more than was delivered")
         streams[slot].unconsumedBytes -= bytes
         replenishStream(slot)
     }
@@ -216,7 +218,7 @@ extension Engine {
         try checkNotZero(frame.header)
         var range = try unpadded(frame)
         if frame.header.has(FrameFlags.priority) {
-            // Section 5.3.2: the priority fields are deprecated; they are passed over.
+            // Section 5.3.2: the priority fields are deprecated, so skip them.
             guard range.count >= 5 else {
                 throw HTTP2ConnectionError(.frameSizeError, "HEADERS without its priority fields")
             }
@@ -245,7 +247,7 @@ extension Engine {
             throw HTTP2ConnectionError(.enhanceYourCalm, "too many CONTINUATION frames")
         }
         let range = frame.payload
-        // A compressed block is never larger than its list, which counts 32 bytes more a field.
+        // A compressed block is never larger than its header list, which adds 32 bytes per field.
         guard block.bytes.count + range.count <= limits.decodedHeaderListBytes else {
             throw HTTP2ConnectionError(.enhanceYourCalm, "header block too large")
         }
@@ -267,7 +269,7 @@ extension Engine {
             case .server: slot == nil
             case .client: slot.map { !streams[$0].hasReceivedHeaders } ?? false
             }
-        // Decoded in any case: the compression state belongs to the connection.
+        // Always decode the block, because the HPACK state is shared by the whole connection.
         let parsed = try decoder.decode(bytes, range, opening: opening)
         guard let slot else {
             return try openPeerStream(id, parsed, endStream: endStream)

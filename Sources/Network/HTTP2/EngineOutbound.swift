@@ -1,9 +1,9 @@
 import NIOCore
 
-/// What the owner sends. Every method is silent on a stream that is gone: the peer may have reset
-/// it while the answer was being made.
+/// The sending side. Every method ignores a closed stream, because the peer may have reset it while
+/// the response was being produced.
 extension Engine {
-    /// Opens a stream (client only), or nil when ids have run out.
+    /// Opens a stream (client only). Returns nil when the stream IDs are exhausted.
     package mutating func openStream(tag: UInt64) -> StreamID? {
         precondition(role == .client, "a server opens no streams")
         guard nextLocalStreamID <= HTTP2Constant.maximumStreamID else { return nil }
@@ -23,13 +23,13 @@ extension Engine {
     }
 
     /// Sends one gRPC message, which `write` appends to the buffer. `head` is sent before the
-    /// stream's first message. Returns false when the stream is gone.
+    /// stream's first message. Returns false if the stream is closed.
     @discardableResult
     package mutating func sendMessage(
         _ id: StreamID, head: [UInt8], endStream: Bool = false, _ write: (inout ByteBuffer) -> Void
     ) -> Bool {
         guard let slot = openSlot(id) else { return false }
-        precondition(streams[slot].owedBytes == 0, "a message inside another")
+        precondition(streams[slot].owedBytes == 0, "the previous message is incomplete")
         if !streams[slot].hasSentHeaders { sendHeaders(slot, head, endStream: false) }
         if streams[slot].unsent == nil, isWritable,
             outbound.readableBytes < limits.outboundBatchBytes
@@ -44,7 +44,8 @@ extension Engine {
         return true
     }
 
-    /// Sends one gRPC message whose bytes are at hand; later ones of a stream mostly in one piece.
+    /// Sends one gRPC message from an array. After the stream's first message, this usually takes a
+    /// single buffer write.
     @discardableResult
     package mutating func sendMessage(_ id: StreamID, head: [UInt8], message: [UInt8]) -> Bool {
         guard let slot = openSlot(id) else { return false }
@@ -64,13 +65,13 @@ extension Engine {
         return true
     }
 
-    /// Begins a gRPC message whose bytes come with `continueMessage`, piece by piece, so that a long
-    /// one is never here as a whole. Returns false when the stream is gone.
+    /// Begins a gRPC message whose bytes follow in `continueMessage`, so that a large message is
+    /// never buffered whole. Returns false if the stream is closed.
     @discardableResult
     package mutating func beginMessage(_ id: StreamID, head: [UInt8], byteCount: Int) -> Bool {
         guard let slot = openSlot(id) else { return false }
-        precondition(streams[slot].owedBytes == 0, "a message inside another")
-        precondition(byteCount >= 0 && byteCount <= UInt32.max, "impossible message length")
+        precondition(streams[slot].owedBytes == 0, "the previous message is incomplete")
+        precondition(byteCount >= 0 && byteCount <= UInt32.max, "invalid message length")
         if !streams[slot].hasSentHeaders { sendHeaders(slot, head, endStream: false) }
         streams[slot].owedBytes = byteCount
         appendUnsent(slot) { buffer in
@@ -81,11 +82,11 @@ extension Engine {
         return true
     }
 
-    /// Sends the next piece of a message that was begun. Returns false when the stream is gone.
+    /// Sends the next piece of the current message. Returns false if the stream is closed.
     @discardableResult
     package mutating func continueMessage(_ id: StreamID, _ bytes: [UInt8]) -> Bool {
         guard let slot = openSlot(id) else { return false }
-        precondition(bytes.count <= streams[slot].owedBytes, "a message longer than it was to be")
+        precondition(bytes.count <= streams[slot].owedBytes, "the message exceeds its length")
         streams[slot].owedBytes -= bytes.count
         appendUnsent(slot) { $0.writeBytes(bytes) }
         awaitDrain(slot)
@@ -101,8 +102,8 @@ extension Engine {
         enqueue(slot)
     }
 
-    /// Ends a stream with a header block, or with END_STREAM alone if the block is empty, after
-    /// everything that is still unsent.
+    /// Ends a stream after its unsent bytes, with a header block or, if the block is empty, with
+    /// END_STREAM alone.
     package mutating func sendEnd(_ id: StreamID, _ block: [UInt8]) {
         guard let slot = openSlot(id) else { return }
         precondition(streams[slot].owedBytes == 0, "a stream ended within a message")
@@ -113,8 +114,8 @@ extension Engine {
         }
     }
 
-    /// Sends a whole answer: a header block, one message, a header block that ends the stream. False,
-    /// and nothing is sent, if it can't leave as it is before anything else.
+    /// Sends a complete unary response: headers, one message and trailers. Returns false, and sends
+    /// nothing, if the response would have to be queued or split.
     mutating func sendAtOnce(
         _ id: StreamID, head: [UInt8], message: [UInt8], end: [UInt8]
     ) -> Bool {
@@ -145,8 +146,9 @@ extension Engine {
         return true
     }
 
-    /// Whether an answer needs neither a queue nor a second frame for one of its parts.
-    @inline(__always)  // As `unpadded`.
+    /// Returns whether a response can be sent without queuing, with one frame for each of its
+    /// parts.
+    @inline(__always)  // Avoids copying the engine; see `unpadded`.
     private func fitsAtOnce(
         _ slot: Int, head: [UInt8], message: [UInt8], end: [UInt8]
     ) -> Bool {
@@ -155,8 +157,8 @@ extension Engine {
             && fitsAtOnce(slot, dataBytes: HTTP2Constant.messagePrefixBytes + message.count)
     }
 
-    /// Whether a message can leave as one frame now, before anything else.
-    @inline(__always)  // As `unpadded`.
+    /// Returns whether a message can be sent immediately as one frame.
+    @inline(__always)  // Avoids copying the engine; see `unpadded`.
     private func fitsAtOnce(_ slot: Int, dataBytes: Int) -> Bool {
         streams[slot].unsent == nil && isWritable
             && outbound.readableBytes < limits.outboundBatchBytes
@@ -164,23 +166,23 @@ extension Engine {
             && dataBytes <= sendWindow.available && dataBytes <= peerFrameBytes
     }
 
-    /// Takes the gathered frames. Hand the buffer back with `recycleOutbound` when it is written.
+    /// Takes the buffered frames. Return the buffer with `recycleOutbound` once it is written.
     package mutating func takeOutbound() -> ByteBuffer {
         var taken = ByteBuffer()
         swap(&taken, &outbound)
         return taken
     }
 
-    /// Uses a written buffer again, if it is small. Clearing allocates only while somebody else
-    /// still holds the bytes.
+    /// Reuses a written buffer if it is small. Clearing it allocates only if its storage is still
+    /// shared.
     package mutating func recycleOutbound(_ written: consuming ByteBuffer) {
         guard outbound.capacity == 0, written.capacity <= Self.keptOutboundBytes else { return }
         written.clear(minimumCapacity: written.capacity)
         outbound = written
     }
 
-    /// Moves unsent bytes of the streams, one frame each in turn, to the outbound buffer as far as
-    /// windows, socket and batch size allow.
+    /// Moves the streams' unsent bytes to the outbound buffer, round-robin and one frame at a time,
+    /// as far as the windows, the socket and the batch size allow.
     package mutating func pump() {
         while failure == nil, isWritable, sendWindow.available > 0,
             outbound.readableBytes < limits.outboundBatchBytes, let id = ready.popFirst()
@@ -191,7 +193,7 @@ extension Engine {
         }
     }
 
-    /// Puts a stream into the queue of those with something to send, unless its window is closed.
+    /// Adds a stream with unsent bytes to the send queue, unless its window is closed.
     mutating func enqueue(_ slot: Int) {
         guard !streams[slot].isQueued, streams[slot].unsent != nil,
             streams[slot].sendWindow.available > 0
@@ -200,8 +202,8 @@ extension Engine {
         ready.append(streams[slot].id)
     }
 
-    /// The slot of a stream on which we may still send.
-    @inline(__always)  // As `unpadded`.
+    /// Returns the slot of a stream that is still open for sending.
+    @inline(__always)  // Avoids copying the engine; see `unpadded`.
     private func openSlot(_ id: StreamID) -> Int? {
         guard failure == nil, let slot = streams.find(id.rawValue),
             !streams[slot].isLocalClosed, streams[slot].unsentEnd == nil
@@ -211,7 +213,8 @@ extension Engine {
 
     private mutating func appendUnsent(_ slot: Int, _ write: (inout ByteBuffer) -> Void) {
         var unsent = streams[slot].unsent.take() ?? ByteBuffer()
-        // Sent bytes leave the front; moving the rest must not cost more than sending it.
+        // Compact only when more was sent than remains, which amortizes the cost of moving the
+        // rest.
         if unsent.readerIndex > unsent.readableBytes { unsent.discardReadBytes() }
         let start = unsent.writerIndex
         write(&unsent)
@@ -244,8 +247,8 @@ extension Engine {
         }
     }
 
-    /// Writes a message straight into the outbound buffer. If it turns out not to fit into one
-    /// frame or the windows, it becomes the stream's unsent bytes; false then.
+    /// Writes a message directly into the outbound buffer. If it exceeds one frame or the windows,
+    /// it moves to the stream's send queue, and the result is false.
     private mutating func sendAtOnce(
         _ slot: Int, endStream: Bool, _ write: (inout ByteBuffer) -> Void
     ) -> Bool {
@@ -281,14 +284,14 @@ extension Engine {
         buffer.writeRepeatingByte(0, count: HTTP2Constant.messagePrefixBytes)
         write(&buffer)
         let count = buffer.writerIndex - start - HTTP2Constant.messagePrefixBytes
-        precondition(count >= 0 && count <= UInt32.max, "impossible message length")
+        precondition(count >= 0 && count <= UInt32.max, "invalid message length")
         buffer.setInteger(UInt32(truncatingIfNeeded: count), at: start + 1)
     }
 
     private mutating func spend(_ slot: Int, _ count: Int) {
         streams[slot].sendWindow.spend(count)
         sendWindow.spend(count)
-        // Who is sent much may well answer with many WINDOW_UPDATEs and PINGs.
+        // A peer that receives a lot of data may legitimately send many WINDOW_UPDATEs and PINGs.
         controlGuard.credit()
     }
 
@@ -299,7 +302,7 @@ extension Engine {
             unsent.readableBytes, streams[slot].sendWindow.available, sendWindow.available,
             peerFrameBytes)
         guard count > 0 else {
-            // The peer has made its window smaller meanwhile; its next update queues us again.
+            // The peer has shrunk its window. Its next WINDOW_UPDATE requeues the stream.
             streams[slot].unsent = unsent
             return
         }

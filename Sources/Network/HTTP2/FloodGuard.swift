@@ -1,4 +1,4 @@
-/// Counts what a peer may do only so often: a bucket that refills with time.
+/// A token bucket that limits how often a peer may do something.
 struct FloodGuard {
     private let burst: Int
     private let perSecond: Int
@@ -11,7 +11,7 @@ struct FloodGuard {
         self.tokens = burst
     }
 
-    /// Adds what has come in since the last refill. Time that yields no whole token is kept.
+    /// Adds the tokens earned since the last refill. Time that yields no whole token carries over.
     mutating func refill(nowNanoseconds: UInt64) {
         guard let last = refilledAtNanoseconds, nowNanoseconds > last else {
             refilledAtNanoseconds = refilledAtNanoseconds ?? nowNanoseconds
@@ -24,12 +24,12 @@ struct FloodGuard {
         refilledAtNanoseconds = last + earned * nanosecondsPerToken
     }
 
-    /// Allows one more.
+    /// Adds one token, up to the burst size.
     mutating func credit() {
         if tokens < burst { tokens += 1 }
     }
 
-    /// Takes one; false when there is none left.
+    /// Takes one token. Returns false if the bucket is empty.
     mutating func take() -> Bool {
         guard tokens > 0 else { return false }
         tokens -= 1

@@ -1,5 +1,5 @@
-/// How much we may still send (RFC 9113 section 6.9). May be negative after the peer has made its
-/// initial window smaller.
+/// The flow-control window for sending (RFC 9113 section 6.9). It can be negative after the peer
+/// shrinks its initial window.
 struct SendWindow: Equatable {
     private(set) var available: Int
 
@@ -12,7 +12,7 @@ struct SendWindow: Equatable {
         available -= bytes
     }
 
-    /// Adds what the peer grants, or takes back; false when the window would overflow.
+    /// Applies the peer's increase or decrease. Returns false if the window would overflow.
     mutating func adjust(by delta: Int) -> Bool {
         guard available + delta <= HTTP2Constant.maximumWindowBytes else { return false }
         available += delta
@@ -20,8 +20,8 @@ struct SendWindow: Equatable {
     }
 }
 
-/// How much the peer may still send us, replenished in batches: one WINDOW_UPDATE for every half
-/// window, instead of one per frame.
+/// The flow-control window for receiving. It is replenished in batches, with one WINDOW_UPDATE per
+/// half window instead of one per frame.
 struct ReceiveWindow: Equatable {
     private let size: Int
     private var available: Int
@@ -31,15 +31,15 @@ struct ReceiveWindow: Equatable {
         self.available = size
     }
 
-    /// Counts received bytes; false when the peer has sent more than it was granted.
+    /// Counts received bytes. Returns false if the peer has exceeded the window.
     mutating func receive(_ bytes: Int) -> Bool {
         guard bytes <= available else { return false }
         available -= bytes
         return true
     }
 
-    /// The increment to grant now, or nil. `held` bytes are still in our hands and not granted
-    /// again until they are given up.
+    /// Returns the increment to grant now, if any. `held` bytes are not granted again until the
+    /// owner consumes them.
     mutating func replenish(held: Int = 0) -> Int? {
         let increment = size - available - held
         guard increment * 2 >= size else { return nil }

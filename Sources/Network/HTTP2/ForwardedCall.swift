@@ -2,7 +2,7 @@ import EtcdWire
 import NIOHPACK
 
 extension RequestVerdict {
-    /// What a call comes to that another protocol brought, with these fields as its metadata.
+    /// Validates a call that arrived over another protocol, as if it were gRPC with this metadata.
     package static func forwarded(
         _ method: RPCMethod, metadata: [(name: String, value: String)]
     ) -> RequestVerdict {

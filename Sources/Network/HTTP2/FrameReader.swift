@@ -1,28 +1,29 @@
 import NIOCore
 
-/// Cuts received bytes into frames. A frame is handed out when all of it is there; its payload is a
-/// range of `bytes`, so that nothing is copied for it.
+/// Splits received bytes into frames. A frame is returned once it is complete, and its payload is a
+/// range of `bytes`, which avoids a copy.
 ///
-/// What was received is copied once, into an array: a look into a `ByteBuffer` costs a check for
-/// exclusive access each time, and a request takes ten of them.
+/// Received bytes are copied once into an array, because each `ByteBuffer` access costs an
+/// exclusivity check and a request takes ten accesses.
 package struct FrameReader {
     package private(set) var bytes: [UInt8] = []
-    /// Bytes before this are used up.
+    /// The index of the first unconsumed byte.
     private var start = 0
     private var remainingPreface: Int
-    /// The frame handed out last stays readable in `bytes` until the next one is asked for.
+    /// The size of the last returned frame, which stays readable in `bytes` until the next is
+    /// requested.
     private var handedOutBytes = 0
     private let maximumFrameBytes = HTTP2Constant.defaultFrameBytes
 
-    /// A server first expects the client's connection preface.
+    /// Creates a reader. A server's reader first expects the client's connection preface.
     init(expectsPreface: Bool) {
         remainingPreface = expectsPreface ? HTTP2Constant.preface.count : 0
     }
 
-    /// Bytes that no frame was made of yet, the one handed out last included.
+    /// The number of unconsumed bytes, including the last returned frame.
     package var heldByteCount: Int { bytes.count - start }
 
-    /// Adds received bytes. Ranges handed out before lose their meaning.
+    /// Appends received bytes. This invalidates the ranges of earlier frames.
     mutating func append(_ received: ByteBuffer) {
         dropHandedOut()
         received.withUnsafeReadableBytes { received in
@@ -36,12 +37,12 @@ package struct FrameReader {
         start = 0
     }
 
-    /// Lets go of the memory when nothing is left in it: an idle connection holds none.
+    /// Frees the buffer if it is empty, so that an idle connection holds no memory.
     mutating func releaseIfEmpty() {
         if heldByteCount == 0 { discardAll() }
     }
 
-    /// Drops everything.
+    /// Discards all buffered bytes.
     mutating func discardAll() {
         bytes = []
         start = 0
@@ -53,19 +54,19 @@ package struct FrameReader {
         handedOutBytes = 0
     }
 
-    /// Four received bytes as one number, most significant first.
+    /// Reads a big-endian 32-bit integer from the received bytes.
     func word(at index: Int) -> UInt32 {
         UInt32(bytes[index]) << 24 | UInt32(bytes[index + 1]) << 16
             | UInt32(bytes[index + 2]) << 8 | UInt32(bytes[index + 3])
     }
 
-    /// A complete frame: its header, and where its payload lies in `bytes`.
+    /// A complete frame: its header, and its payload's range in `bytes`.
     struct Frame {
         var header: FrameHeader
         var payload: Range<Int>
     }
 
-    /// The next complete frame, or nil until more bytes come.
+    /// Returns the next complete frame, or nil if more bytes are needed.
     mutating func next() throws(HTTP2ConnectionError) -> Frame? {
         dropHandedOut()
         if remainingPreface > 0 {
@@ -89,7 +90,7 @@ package struct FrameReader {
             payload: payloadStart..<(payloadStart + length))
     }
 
-    /// Compares as much of the preface as has come; true when it is complete.
+    /// Checks the part of the preface that has arrived. Returns true once it is complete.
     private mutating func readPreface() throws(HTTP2ConnectionError) -> Bool {
         let preface = HTTP2Constant.preface
         let count = min(remainingPreface, heldByteCount)

@@ -10,7 +10,7 @@ extension ByteBuffer {
         }
     }
 
-    /// Overwrites the header of the frame that starts at `index`, not before the reader's.
+    /// Overwrites the header of the frame at `index`, which must not precede the reader index.
     mutating func setFrameHeader(_ header: FrameHeader, at index: Int) {
         let start = index - readerIndex
         withUnsafeMutableReadableBytes { bytes in
@@ -71,8 +71,8 @@ extension ByteBuffer {
         _ streamID: UInt32, block: [UInt8], endStream: Bool, maximumFrameBytes: Int,
         tableSizeUpdate: Bool = false
     ) {
-        // RFC 7541 section 4.2: when the peer has shrunk its table, the next block must begin with
-        // the size that is used from now on. We use none.
+        // RFC 7541 section 4.2: after the peer shrinks its table, the next block must begin with a
+        // table size update. We set the size to zero.
         let block = tableSizeUpdate ? [0x20] + block : block
         let endStreamFlag = endStream ? FrameFlags.endStream : 0
         if block.count <= maximumFrameBytes {
@@ -99,8 +99,8 @@ extension ByteBuffer {
     }
 }
 
-/// Writes frames into room that is there already: one check of the buffer for a whole answer, where
-/// each number written to a `ByteBuffer` by itself costs some 300 instructions.
+/// Writes frames into preallocated memory. A whole response then takes one buffer check, whereas
+/// each integer written to a `ByteBuffer` costs about 300 instructions.
 struct FrameRoom {
     private let room: UnsafeMutableRawBufferPointer
     private(set) var end = 0
@@ -115,12 +115,12 @@ struct FrameRoom {
 
     mutating func write(_ value: some FixedWidthInteger) {
         let size = value.bitWidth / 8
-        precondition(room.count - end >= size, "the room was measured before")
+        precondition(room.count - end >= size, "the reserved capacity is too small")
         room.storeBytes(of: value.bigEndian, toByteOffset: end, as: type(of: value))
         end += size
     }
 
-    /// One DATA frame with one gRPC message.
+    /// Writes one DATA frame that contains one gRPC message.
     mutating func write(message: [UInt8], streamID: UInt32) {
         write(
             FrameHeader(
@@ -132,9 +132,9 @@ struct FrameRoom {
     }
 
     mutating func write(_ bytes: [UInt8]) {
-        precondition(room.count - end >= bytes.count, "the room was measured before")
+        precondition(room.count - end >= bytes.count, "the reserved capacity is too small")
         bytes.withUnsafeBytes { source in
-            // In bounds by the precondition; the room and the array don't overlap.
+            // The precondition guarantees the bounds, and the two buffers do not overlap.
             UnsafeMutableRawBufferPointer(rebasing: room[end...]).copyMemory(from: source)
         }
         end += bytes.count

@@ -1,63 +1,63 @@
-/// The number of a stream within its connection; odd for streams that the client opened.
+/// The ID of a stream within its connection. Streams opened by the client have odd IDs.
 public struct StreamID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// 0 for the connection itself, else 1 ... 2^31 - 1.
     public let rawValue: UInt32
 
-    /// A stream id from its number.
+    /// Creates a stream ID from its wire value.
     @inlinable
     public init(_ rawValue: UInt32) {
         self.rawValue = rawValue
     }
 
-    /// Older streams first.
+    /// Orders streams by ID, so that older streams come first.
     @inlinable
     public static func < (left: StreamID, right: StreamID) -> Bool {
         left.rawValue < right.rawValue
     }
 
-    /// The number.
+    /// The ID in decimal.
     public var description: String { String(rawValue) }
 }
 
-/// Why a stream or connection ended (RFC 9113 section 7). Open: unknown codes are kept.
+/// The reason why a stream or connection ended (RFC 9113 section 7). Unknown codes are preserved.
 public struct HTTP2ErrorCode: RawRepresentable, Hashable, Sendable {
-    /// The number on the wire.
+    /// The code's wire value.
     public let rawValue: UInt32
 
-    /// A code from its number.
+    /// Creates a code from its wire value.
     public init(rawValue: UInt32) {
         self.rawValue = rawValue
     }
 
-    /// No error: a graceful end.
+    /// The stream or connection ended gracefully.
     public static let noError = HTTP2ErrorCode(rawValue: 0x0)
-    /// The peer broke the protocol.
+    /// The peer violated the protocol.
     public static let protocolError = HTTP2ErrorCode(rawValue: 0x1)
-    /// Something failed inside the endpoint.
+    /// The endpoint had an internal error.
     public static let internalError = HTTP2ErrorCode(rawValue: 0x2)
     /// The peer overran or overflowed a flow-control window.
     public static let flowControlError = HTTP2ErrorCode(rawValue: 0x3)
     /// The peer did not acknowledge settings in time.
     public static let settingsTimeout = HTTP2ErrorCode(rawValue: 0x4)
-    /// A frame for a stream that is closed.
+    /// A frame arrived for a closed stream.
     public static let streamClosed = HTTP2ErrorCode(rawValue: 0x5)
-    /// A frame of impossible size.
+    /// A frame had an invalid size.
     public static let frameSizeError = HTTP2ErrorCode(rawValue: 0x6)
     /// The stream was not processed at all.
     public static let refusedStream = HTTP2ErrorCode(rawValue: 0x7)
-    /// The stream is no longer wanted.
+    /// The stream was cancelled.
     public static let cancel = HTTP2ErrorCode(rawValue: 0x8)
     /// The header compression state is lost.
     public static let compressionError = HTTP2ErrorCode(rawValue: 0x9)
-    /// The peer makes too much load.
+    /// The peer generates excessive load.
     public static let enhanceYourCalm = HTTP2ErrorCode(rawValue: 0xb)
 }
 
-/// A failure that ends the connection: the code for GOAWAY and the reason for humans.
+/// An error that ends the connection, with the GOAWAY code and a readable reason.
 public struct HTTP2ConnectionError: Error, Equatable, Sendable {
-    /// What GOAWAY says.
+    /// The error code sent in GOAWAY.
     public let code: HTTP2ErrorCode
-    /// What happened; also sent as GOAWAY's debug data.
+    /// A description of the error, which is also sent as GOAWAY's debug data.
     public let reason: String
 
     init(_ code: HTTP2ErrorCode, _ reason: String) {
@@ -80,7 +80,7 @@ enum FrameType {
     static let continuation: UInt8 = 0x9
 }
 
-/// Frame flags; what a bit means depends on the frame type.
+/// Frame flags. The meaning of a bit depends on the frame type.
 enum FrameFlags {
     static let endStream: UInt8 = 0x1
     static let acknowledge: UInt8 = 0x1
@@ -99,7 +99,7 @@ enum SettingIdentifier {
     static let maximumHeaderListSize: UInt16 = 0x6
 }
 
-/// Numbers that RFC 9113 fixes.
+/// Constants defined by RFC 9113.
 enum HTTP2Constant {
     static let frameHeaderBytes = 9
     static let defaultWindowBytes = 65_535
@@ -109,11 +109,11 @@ enum HTTP2Constant {
     static let defaultHeaderTableBytes = 4_096
     static let maximumStreamID: UInt32 = 0x7fff_ffff
     static let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
-    /// The five bytes before every gRPC message: compressed flag and length.
+    /// The size of a gRPC message's prefix: the compressed flag and the length.
     static let messagePrefixBytes = 5
 }
 
-/// The nine bytes before every frame.
+/// The nine-byte header of a frame.
 struct FrameHeader: Equatable {
     var length: Int
     var type: UInt8

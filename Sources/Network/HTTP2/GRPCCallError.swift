@@ -1,33 +1,33 @@
 import EtcdWire
 
-/// Why a call failed, and whether its request can have had an effect.
+/// The error of a failed call, which includes whether its request may have taken effect.
 public struct GRPCCallError: Error, Equatable, Sendable {
-    /// How far the request came.
+    /// Whether the server may have processed a failed request.
     public enum Reach: Equatable, Sendable {
-        /// It was certainly not processed: it never left completely, or the server refused it
-        /// unseen. Trying again, elsewhere, is safe.
+        /// The request was certainly not processed: it was never sent completely, or the server
+        /// refused its stream. It is safe to retry, including on another server.
         case neverSent
-        /// The server answered with this status.
+        /// The server responded with an error status.
         case answered
-        /// It may have been processed.
+        /// The request may have been processed.
         case outcomeUnknown
     }
 
-    /// How far the request came.
+    /// Whether the server may have processed the request.
     public let reach: Reach
-    /// The server's status, or the one that describes the failure.
+    /// The server's status, or a local status that describes the failure.
     public let status: GRPCStatus
-    /// Extra fields of the answer, such as `martlet-detail`.
+    /// Additional trailers of the response, such as `martlet-detail`.
     public let trailers: [ResponseField]
 
-    /// A failure from its parts.
+    /// Creates an error with a status and optional trailers.
     public init(reach: Reach, status: GRPCStatus, trailers: [ResponseField] = []) {
         self.reach = reach
         self.status = status
         self.trailers = trailers
     }
 
-    /// What a reset stream means (gRPC over HTTP/2, "Errors").
+    /// Creates the error for a stream reset, as specified in gRPC over HTTP/2, "Errors".
     init(reset code: HTTP2ErrorCode) {
         let statusCode: GRPCStatusCode =
             switch code {

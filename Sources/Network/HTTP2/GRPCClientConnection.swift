@@ -1,20 +1,20 @@
 import NIOCore
 import Synchronization
 
-/// One connection to a server. Calls may be made from any task; they share the connection.
+/// A gRPC connection to one server. Any task may make calls, which share the connection.
 public final class GRPCClientConnection: Sendable {
-    /// The connection's channel.
+    /// The underlying NIO channel.
     public let channel: any Channel
-    /// Completes when the server has answered for the first time, with its SETTINGS; fails if the
-    /// connection ends before. The kernel accepts connections for a program that is frozen, so only
-    /// this shows that somebody is there.
+    /// Completes when the server's first SETTINGS frame arrives, or fails if the connection ends
+    /// first. The kernel accepts connections even for a frozen process, so only this shows that the
+    /// server is alive.
     public let answered: EventLoopFuture<Void>
     private let handler: NIOLoopBound<GRPCClientHandler>
     private let nextID = Atomic<UInt64>(1)
     private let limits: HTTP2Limits
 
-    /// Adds the client to the end of a channel's pipeline; call it on the channel's event loop, in
-    /// the bootstrap's channel initializer. Calls made before the channel is connected wait for it.
+    /// Adds the client to the end of a channel's pipeline. Call it on the channel's event loop, in
+    /// the bootstrap's channel initializer. Calls made before the channel connects are queued.
     public static func add(
         to channel: any Channel, configuration: GRPCClientConfiguration
     ) throws -> GRPCClientConnection {
@@ -40,7 +40,7 @@ public final class GRPCClientConnection: Sendable {
     /// Completes when the connection is closed.
     public var closeFuture: EventLoopFuture<Void> { channel.closeFuture }
 
-    /// Makes a call with one message each way. Cancelling the task gives the call up.
+    /// Makes a unary call and returns the response message. Cancelling the task cancels the call.
     public func unary(
         _ request: GRPCRequest, _ message: [UInt8]
     ) async throws(GRPCCallError) -> [UInt8] {
@@ -66,7 +66,7 @@ public final class GRPCClientConnection: Sendable {
         return try answer.get()
     }
 
-    /// Opens a streaming call. It begins at once, without waiting for a message.
+    /// Opens a streaming call. Its headers are sent immediately, without waiting for a message.
     public func openStream(_ request: GRPCRequest) -> GRPCClientStream {
         let id = takeID()
         let mailbox = GRPCClientStream.Mailbox(limits: limits)
@@ -77,12 +77,12 @@ public final class GRPCClientConnection: Sendable {
             id: id, mailbox: mailbox, handler: handler, eventLoop: channel.eventLoop)
     }
 
-    /// Takes no more calls and closes when the open ones have ended.
+    /// Rejects new calls, and closes the connection once the open ones have ended.
     public func drain() {
         channel.eventLoop.execute { [handler] in handler.value.drain() }
     }
 
-    /// Closes at once; open calls fail.
+    /// Closes the connection immediately, which fails all open calls.
     public func close() async {
         channel.close(promise: nil)
         try? await channel.closeFuture.get()

@@ -1,24 +1,24 @@
 import EtcdWire
 import NIOCore
 
-/// How a client connection behaves.
+/// The settings of a client connection.
 public struct GRPCClientConfiguration: Sendable {
-    /// The bounds on what the server can make us hold.
+    /// The limits on the resources that the server can make the client use.
     public var limits: HTTP2Limits
-    /// What `:authority` says.
+    /// The value of the `:authority` header.
     public var authority: String
-    /// True behind TLS.
+    /// Whether the connection uses TLS.
     public var isSecure: Bool
-    /// What `user-agent` says.
+    /// The value of the `user-agent` header.
     public var userAgent: String
-    /// A PING is sent after this long without received bytes; nil means never.
+    /// The idle time after which a keepalive PING is sent; nil disables keepalive.
     public var keepaliveIntervalNanoseconds: Int64?
-    /// The connection is given up when nothing comes this long after such a PING.
+    /// The connection is closed if nothing arrives within this time after a keepalive PING.
     public var keepaliveTimeoutNanoseconds: Int64
-    /// Calls that may wait while the server allows no more streams.
+    /// The maximum number of calls that are queued while the server allows no more streams.
     public var maximumWaitingCalls: Int
 
-    /// A configuration with defaults.
+    /// Creates a configuration. Only the authority has no default.
     public init(
         authority: String, isSecure: Bool = false, userAgent: String = "martlet",
         limits: HTTP2Limits = HTTP2Limits(), keepaliveIntervalNanoseconds: Int64? = nil,
@@ -34,7 +34,7 @@ public struct GRPCClientConfiguration: Sendable {
     }
 }
 
-/// The SwiftNIO end of the client: one per connection, last in the pipeline.
+/// The client's SwiftNIO handler. Each connection has one, at the end of its pipeline.
 final class GRPCClientHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = Never
@@ -48,13 +48,13 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     private var calls: [UInt64: ClientCall] = [:]
     /// Calls that wait until the server allows more streams, oldest first.
     private var waiting = CircularBuffer<UInt64>()
-    /// Calls whose bytes are gathered and not flushed.
+    /// Calls whose bytes are buffered but not yet flushed.
     private var unflushed: [UInt64] = []
     private var isFlushScheduled = false
     private var isFlushing = false
     private var isDispatching = false
     private var holdsRead = false
-    /// No new calls: the server or the owner wants the connection to end.
+    /// Whether new calls are rejected because the server or the owner is closing the connection.
     private var isDraining = false
     private var closedReason: GRPCStatus?
     private var hasReceivedSinceCheck = false
@@ -62,7 +62,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     private static let keepalivePing: UInt64 = 0x6b65_6570_616c_6976
 
-    /// - Parameter answered: completed by the server's first SETTINGS, or by the connection's end.
+    /// - Parameter answered: Completed by the server's first SETTINGS, or failed when the
+    ///   connection ends.
     init(configuration: GRPCClientConfiguration, answered: EventLoopPromise<Void>) {
         self.configuration = configuration
         self.answered = answered
@@ -138,7 +139,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     // MARK: Calls
 
-    /// Starts a call. Its outcome comes through its receiver, exactly once.
+    /// Starts a call. Its receiver gets the outcome exactly once.
     func start(_ id: UInt64, _ call: ClientCall) {
         guard context != nil, closedReason == nil, !isDraining else {
             let status = closedReason ?? GRPCStatus(.unavailable, "the connection is draining")
@@ -151,7 +152,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         } else if waiting.count < configuration.maximumWaitingCalls {
             waiting.append(id)
         } else {
-            let status = GRPCStatus(.resourceExhausted, "too many calls wait for the server")
+            let status = GRPCStatus(
+                .resourceExhausted, "too many requests are waiting for the server")
             finish(id, .failed(GRPCCallError(reach: .neverSent, status: status)))
         }
     }
@@ -164,20 +166,20 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     }
 
     private var eventLoop: any EventLoop {
-        guard let context else { preconditionFailure("the handler is in no pipeline") }
+        guard let context else { preconditionFailure("the handler is not in a pipeline") }
         return context.eventLoop
     }
 
     private func open(_ id: UInt64, _ call: ClientCall) {
-        // A token comes from the server, and may hold anything.
+        // Metadata includes the token, which comes from the server and may contain any bytes.
         guard blocks.canEncode(call.request.metadata) else {
             let status = GRPCStatus(
-                .invalidArgument, "the call has metadata that HTTP/2 cannot carry")
+                .invalidArgument, "the request has metadata that HTTP/2 cannot carry")
             return finish(id, .failed(GRPCCallError(reach: .neverSent, status: status)))
         }
         guard let stream = core.engine.openStream(tag: id) else {
             isDraining = true
-            let status = GRPCStatus(.unavailable, "the connection has used up its streams")
+            let status = GRPCStatus(.unavailable, "the connection has run out of stream IDs")
             return finish(id, .failed(GRPCCallError(reach: .neverSent, status: status)))
         }
         call.streamID = stream
@@ -226,7 +228,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         mailbox.sent(sent, unsentBytes: unsent)
     }
 
-    /// Closes our half of a streaming call.
+    /// Half-closes a streaming call.
     func finishSending(_ id: UInt64) {
         guard let call = calls[id] else { return }
         call.wantsEnd = true
@@ -235,14 +237,15 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         scheduleFlush()
     }
 
-    /// The reader of a streaming call has taken messages of that many bytes, prefixes included.
+    /// Returns flow-control credit for the bytes that a streaming call's reader has consumed,
+    /// including message prefixes.
     func consume(_ id: UInt64, bytes: Int) {
         guard let stream = calls[id]?.streamID else { return }
         core.engine.consume(stream, bytes: bytes)
         scheduleFlush()
     }
 
-    /// Gives a call up.
+    /// Cancels a call and fails it with `status`.
     func abandon(_ id: UInt64, _ status: GRPCStatus) {
         guard let call = calls[id] else { return }
         let reach = reach(of: call)
@@ -251,9 +254,9 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         scheduleFlush()
     }
 
-    /// A request that has not left completely cannot have been processed: not if its call waits,
-    /// not if its bytes were never handed to the socket, and a unary one not if a part of its
-    /// message still waits for the server's window.
+    /// Returns whether the server may have processed a call. It cannot have if the call is still
+    /// queued or was never flushed, or if part of a unary message still waits for the server's
+    /// window.
     private func reach(of call: ClientCall) -> GRPCCallError.Reach {
         guard let stream = call.streamID, call.isFlushed else { return .neverSent }
         guard case .unary = call.receiver, let slot = core.engine.streams.find(stream.rawValue)
@@ -274,14 +277,14 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         }
     }
 
-    /// Starts what waited for the server to allow more streams.
+    /// Opens streams for queued calls, as far as the server's concurrency limit allows.
     private func openWaiting() {
         while closedReason == nil, core.canOpenStream, !isDraining, let id = waiting.popFirst() {
             if let call = calls[id] { open(id, call) }
         }
     }
 
-    /// Fails everything that never left, after the server has said that it takes no more.
+    /// Fails all queued calls when the connection starts draining.
     private func failWaiting() {
         while let id = waiting.popFirst() {
             let status = GRPCStatus(.unavailable, "the connection is draining")
@@ -316,13 +319,13 @@ final class GRPCClientHandler: ChannelDuplexHandler {
                 failWaiting()
             case .failed(let error):
                 flush()
-                end(GRPCStatus(.unavailable, "the server broke the protocol: \(error.reason)"))
+                end(GRPCStatus(.unavailable, "the server violated the protocol: \(error.reason)"))
                 context?.close(promise: nil)
             }
         }
     }
 
-    /// Ends every call that is still open, once.
+    /// Fails all remaining calls. Only the first invocation has an effect.
     private func end(_ reason: GRPCStatus) {
         guard closedReason == nil else { return }
         closedReason = reason
@@ -341,7 +344,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     // MARK: Writing
 
-    /// Calls started in one turn of the event loop leave in one write.
+    /// Schedules a flush, so that all calls started in one turn of the event loop share one write.
     private func scheduleFlush() {
         guard !isFlushScheduled, !isDispatching, context != nil else { return }
         isFlushScheduled = true
@@ -370,7 +373,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         if isDraining, calls.isEmpty { context.close(promise: nil) }
     }
 
-    /// Takes no more calls and closes when the open ones have ended.
+    /// Rejects new calls, and closes the connection once the open ones have ended.
     func drain() {
         isDraining = true
         failWaiting()
@@ -403,7 +406,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         guard closedReason == nil else { return }
         guard !hasReceivedSinceCheck else { return scheduleKeepalive() }
         let channel = context?.channel
-        end(GRPCStatus(.unavailable, "the server does not answer"))
+        end(GRPCStatus(.unavailable, "the server does not respond"))
         channel?.close(promise: nil)
     }
 }

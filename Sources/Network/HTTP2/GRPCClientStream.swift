@@ -1,13 +1,14 @@
 import NIOCore
 import Synchronization
 
-/// A streaming call: messages both ways until both halves are closed. May be used from any task;
-/// one task at a time receives. Messages that nobody takes stop the server through flow control.
-/// Dropping the last reference gives the call up.
+/// A streaming call, which carries messages in both directions until both sides have closed.
+///
+/// Any task may use it, but only one may receive at a time. Unread messages apply backpressure to
+/// the server through flow control. Releasing the last reference cancels the call.
 public final class GRPCClientStream: Sendable, AsyncSequence {
-    /// A message.
+    /// An encoded response message.
     public typealias Element = [UInt8]
-    /// Why the call failed.
+    /// The error that ends a failed call.
     public typealias Failure = GRPCCallError
 
     let id: UInt64
@@ -29,18 +30,18 @@ public final class GRPCClientStream: Sendable, AsyncSequence {
         cancel()
     }
 
-    /// Sends a message; waits while too many bytes are on their way already.
+    /// Sends a message. It suspends while too many bytes are already queued.
     public func send(_ message: [UInt8]) async throws(GRPCCallError) {
         try await mailbox.reserve(message.count)
         eventLoop.execute { [handler, id] in handler.value.send(id, message) }
     }
 
-    /// Closes our half: no more messages will be sent.
+    /// Half-closes the stream, which signals that no more messages will be sent.
     public func finishSending() {
         eventLoop.execute { [handler, id] in handler.value.finishSending(id) }
     }
 
-    /// The next message, or nil when the call has ended with status OK.
+    /// Returns the next message, or nil once the call has ended with status OK.
     public func receive() async throws(GRPCCallError) -> [UInt8]? {
         let next = await withTaskCancellationHandler {
             await mailbox.next()
@@ -60,28 +61,28 @@ public final class GRPCClientStream: Sendable, AsyncSequence {
         }
     }
 
-    /// Gives the call up; a pending `receive` throws with code `canceled`.
+    /// Cancels the call. A pending `receive` throws with code `canceled`.
     public func cancel() {
         eventLoop.execute { [handler, id] in
             handler.value.abandon(id, GRPCStatus(.canceled, "the call was cancelled"))
         }
     }
 
-    /// Iterates over the messages of the answer.
+    /// Returns an iterator over the response messages.
     public func makeAsyncIterator() -> AsyncIterator {
         AsyncIterator(stream: self)
     }
 
-    /// The iterator of the messages.
+    /// An iterator over a stream's response messages.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let stream: GRPCClientStream
 
-        /// The next message, or nil when the call has ended with status OK.
+        /// Returns the next message, or nil once the call has ended with status OK.
         public mutating func next() async throws(GRPCCallError) -> [UInt8]? {
             try await stream.receive()
         }
 
-        /// The next message, or nil when the call has ended with status OK.
+        /// Returns the next message, or nil once the call has ended with status OK.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(GRPCCallError) -> [UInt8]? {
@@ -91,11 +92,11 @@ public final class GRPCClientStream: Sendable, AsyncSequence {
 }
 
 extension GRPCClientStream {
-    /// Stands between the event loop, which delivers, and the tasks, which send and receive.
+    /// The state shared between the event loop and the tasks that send and receive.
     final class Mailbox: Sendable {
-        /// What `receive` comes to.
+        /// The result of a `receive`.
         enum Next: Sendable {
-            /// A message, and the bytes to hand back to flow control now.
+            /// A message, and the flow-control credit to return now.
             case message([UInt8], consumedBytes: Int)
             case end
             case failure(GRPCCallError)
@@ -105,7 +106,7 @@ extension GRPCClientStream {
             var inbox = CircularBuffer<[UInt8]>()
             var receiver: CheckedContinuation<Next, Never>?
             var consumedBytes = 0
-            /// Bytes handed to `send` that have not reached the event loop.
+            /// The bytes passed to `send` that have not reached the event loop yet.
             var reservedBytes = 0
             var unsentBytes = 0
             var senders: [CheckedContinuation<Void, Never>] = []
@@ -114,8 +115,8 @@ extension GRPCClientStream {
 
         private let state = Mutex(State())
         private let maximumUnsentBytes: Int
-        /// Consumed bytes are handed back in portions of this size: a quarter of the window, so
-        /// that what is not handed back yet never keeps the window from being granted again.
+        /// Flow-control credit is returned in batches of this size. It is a quarter of the window,
+        /// so that withheld credit never prevents a window update.
         private let creditBytes: Int
 
         init(limits: HTTP2Limits) {
@@ -125,7 +126,7 @@ extension GRPCClientStream {
 
         // MARK: Called by tasks
 
-        /// Waits until another message may be sent, and counts its bytes.
+        /// Waits until another message may be sent, and reserves its bytes.
         func reserve(_ bytes: Int) async throws(GRPCCallError) {
             while true {
                 if try tryReserve(bytes) { return }
@@ -163,7 +164,7 @@ extension GRPCClientStream {
             }
         }
 
-        /// The next message or the end; waits for it.
+        /// Waits for the next message or the end of the call.
         func next() async -> Next {
             await withCheckedContinuation { continuation in
                 let ready = state.withLock { state -> Next? in
@@ -220,7 +221,8 @@ extension GRPCClientStream {
             if let (receiver, next) = resumption { receiver.resume(returning: next) }
         }
 
-        /// `count` reserved bytes have reached the event loop, and so many wait there.
+        /// Releases `count` reserved bytes that have reached the event loop, and records the
+        /// stream's backlog.
         func sent(_ count: Int, unsentBytes: Int) {
             state.withLock { state in
                 state.reservedBytes -= count

@@ -1,31 +1,32 @@
 import EtcdWire
 import NIOCore
 
-/// A client's connection, as the service sees it. Belongs to the connection's event loop.
+/// A client connection as the service sees it. Use it only on the connection's event loop.
 ///
-/// Answers gather until `flush`, or until the end of the read batch that is being handled. What is
-/// sent on a stream that is gone is dropped silently: the client may have given up meanwhile.
+/// Responses are buffered until `flush`, or until the end of the current read batch. Output for a
+/// closed stream is dropped silently, because the client may have cancelled it in the meantime.
 public final class GRPCServerConnection {
     @exclusivity(unchecked) var core: ServerCore
     private var context: ChannelHandlerContext?
     private var isFlushing = false
     private var isClosing = false
-    /// What the service keeps for this connection.
+    /// The service's state for this connection.
     public var attachment: AnyObject? {
         get { attached }
         set { attached = newValue }
     }
-    // Accesses from other modules would be checked in spite of the attribute: hence the property.
+    // Other modules would check exclusivity despite the attribute, so they use the computed
+    // property.
     @exclusivity(unchecked) private var attached: AnyObject?
-    /// Hands out events that came up while flushing.
+    /// Dispatches the events that a flush produced.
     var dispatch: (() -> Void)?
-    /// Reads again if a read was held back.
+    /// Performs a read that was deferred.
     var resumeReading: (() -> Void)?
-    /// How bytes leave past the pipeline; nil if they don't.
+    /// Writes bytes directly to the socket, bypassing the pipeline; nil to use the pipeline.
     @exclusivity(unchecked) var directWrite: ((ByteBuffer) -> Void)?
 
-    /// After the last bytes are written the socket stays open for the peer to read them; closing
-    /// at once with unread input would discard them.
+    /// How long the socket stays open after the last write. Closing immediately with unread input
+    /// would discard the output before the peer reads it.
     static let lingerTime = TimeAmount.seconds(1)
 
     init(limits: HTTP2Limits, acceptsPlainHTTP: Bool = false) {
@@ -46,43 +47,43 @@ public final class GRPCServerConnection {
 
     var channel: (any Channel)? { context?.channel }
 
-    // MARK: For the service
+    // MARK: Service interface
 
     /// False once the connection is closed.
     public var isOpen: Bool { context != nil }
 
-    /// Where the client is.
+    /// The client's address; nil once the connection is closed.
     public var remoteAddress: SocketAddress? { context?.remoteAddress }
 
-    /// The common name in the client's certificate, if it showed one that is in order.
+    /// The common name of the client's certificate, if the client presented a valid one.
     public internal(set) var certificateName: String?
 
-    /// How often bytes have come: a client that is there changes it now and then.
+    /// The number of reads so far. A change shows that the client is alive.
     public internal(set) var readCount: Int {
         get { reads }
         set { reads = newValue }
     }
     @exclusivity(unchecked) private var reads = 0
 
-    /// When bytes last came, in nanoseconds of the system's clock.
+    /// The time of the last read, in nanoseconds of the system clock.
     public internal(set) var lastReadNanoseconds: UInt64 {
         get { lastRead }
         set { lastRead = newValue }
     }
     @exclusivity(unchecked) private var lastRead: UInt64 = 0
 
-    /// Bytes that have come over this connection.
+    /// The total bytes received on this connection.
     public internal(set) var receivedBytes: UInt64 {
         get { received }
         set { received = newValue }
     }
     @exclusivity(unchecked) private var received: UInt64 = 0
 
-    /// Bytes that were given to the socket.
+    /// The total bytes passed to the socket.
     public var sentBytes: UInt64 { sent }
     @exclusivity(unchecked) private var sent: UInt64 = 0
 
-    /// Asks the client for a sign of life; its answer counts as a read.
+    /// Sends a keepalive PING. Its acknowledgement increments `readCount`.
     public func ping() {
         core.engine.outbound.writePingFrame(Engine<RequestVerdict>.lifePing, acknowledge: false)
         flush()
@@ -96,22 +97,23 @@ public final class GRPCServerConnection {
         core.engine.headerBlock != nil || core.engine.reader.heldByteCount > 0
     }
 
-    /// Streams that are open now.
+    /// The number of open streams.
     public var openStreamCount: Int { core.engine.streams.count }
 
-    /// Bytes that wait for the client's windows or the socket, all streams together.
+    /// The bytes of all streams that wait for the client's windows or for the socket.
     public var unsentBytes: Int { core.engine.unsentBytes }
 
-    /// `unsentBytes`, and what has left the streams but waits for a full socket.
+    /// `unsentBytes` plus the bytes that have left the streams but wait for a full socket.
     public var outputBytes: Int {
         guard !core.engine.isWritable else { return unsentBytes }
         return unsentBytes + ((try? channel?.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0)
     }
 
-    /// Bytes of messages that have arrived in part.
+    /// The bytes of partly received messages.
     public var partialMessageBytes: Int { core.engine.assemblyBytes }
 
-    /// While set, nothing is read after the next read, so that TCP slows the client down.
+    /// While set, reading stops after the next read, so that TCP applies backpressure to the
+    /// client.
     public var isReadingPaused: Bool {
         get { isPaused }
         set {
@@ -121,91 +123,94 @@ public final class GRPCServerConnection {
     }
     @exclusivity(unchecked) private var isPaused: Bool = false
 
-    /// While set, a request that arrives in parts fails with `too many requests`, unless it is small.
-    /// This bounds the memory of a connection that must stay readable.
+    /// While set, a request that arrives in parts fails with `too many requests`, unless it is
+    /// small. This bounds the memory of a connection that must stay readable.
     public func rejectLargeRequests(_ rejects: Bool) { core.engine.rejectsLargeMessages = rejects }
 
-    /// Bytes that wait on one stream; 0 when it is gone.
+    /// Returns the unsent bytes of one stream, or 0 if it is closed.
     public func unsentBytes(_ stream: StreamID) -> Int {
         core.engine.streams.find(stream.rawValue)
             .map { core.engine.streams[$0].unsentBytes } ?? 0
     }
 
-    /// The number that the service keeps with a stream; nil when the stream is gone.
+    /// Returns the tag that the service stored with a stream, or nil if the stream is closed.
     public func tag(of stream: StreamID) -> UInt64? {
         core.engine.streams.find(stream.rawValue).map { core.engine.streams[$0].tag }
     }
 
-    /// Changes the number that the service keeps with a stream.
+    /// Replaces the tag stored with a stream.
     public func setTag(_ stream: StreamID, _ tag: UInt64) { core.setTag(stream, tag) }
 
-    /// True when the socket has taken all but what waits for the client's windows.
+    /// True when all output has been written to the socket, except output blocked by flow control.
     public var hasSentAll: Bool {
         guard let context else { return true }
         let waiting = try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)
         return core.engine.outbound.readableBytes == 0 && waiting ?? 0 == 0
     }
 
-    /// Answers with one message and status OK; `write` appends the message and must not use the
+    /// Responds with one message and status OK. `write` appends the message and must not use the
     /// connection.
     public func sendUnary(_ stream: StreamID, _ write: (inout ByteBuffer) -> Void) {
         core.sendMessage(stream, write)
         core.engine.sendEnd(stream, ResponseBlocks.trailersOK)
     }
 
-    /// Answers with one message and status OK.
+    /// Responds with one message and status OK.
     public func sendUnary(_ stream: StreamID, _ message: [UInt8]) {
         core.sendUnary(stream, message)
     }
 
-    /// Begins an answer of one message whose bytes come piece by piece with `continueMessage`, then
-    /// `finish`. False when the stream is gone.
+    /// Begins a message whose bytes follow in `continueMessage`. End a unary response with
+    /// `finish`. Returns false if the stream is closed.
     @discardableResult
     public func beginMessage(_ stream: StreamID, byteCount: Int) -> Bool {
         core.beginMessage(stream, byteCount: byteCount)
     }
 
-    /// Sends the next bytes of the message that was begun. False when the stream is gone.
+    /// Sends the next bytes of the current message. Returns false if the stream is closed.
     @discardableResult
     public func continueMessage(_ stream: StreamID, _ bytes: [UInt8]) -> Bool {
         core.engine.continueMessage(stream, bytes)
     }
 
-    /// Sends one message of a streamed answer; `write` appends it and must not use the connection.
-    /// False when the stream is gone.
+    /// Sends one message of a streaming response. `write` appends it and must not use the
+    /// connection. Returns false if the stream is closed.
     @discardableResult
     public func sendMessage(_ stream: StreamID, _ write: (inout ByteBuffer) -> Void) -> Bool {
         core.sendMessage(stream, write)
     }
 
-    /// Sends one message of a streamed answer. False when the stream is gone.
+    /// Sends one message of a streaming response. Returns false if the stream is closed.
     @discardableResult
     public func sendMessage(_ stream: StreamID, _ message: [UInt8]) -> Bool {
         core.sendMessage(stream, message)
     }
 
-    /// Ends an answer after everything sent before; in the middle of a message, which only an error
-    /// may do, the stream is reset. `trailers` are extra fields with lower-case
-    /// names; their values may hold any text and are percent-encoded like `grpc-message`.
+    /// Ends a response with a status, after all queued output.
+    ///
+    /// Only an error may end it in the middle of a message, which resets the stream. `trailers` are
+    /// additional fields with lower-case names. Their values may contain any text, and are
+    /// percent-encoded like `grpc-message`.
     public func finish(
         _ stream: StreamID, _ status: GRPCStatus, trailers: [(name: String, value: String)] = []
     ) {
         core.finish(stream, status, trailers: trailers)
     }
 
-    /// Resets a stream whose client takes nothing of what is sent; nobody hears of it any more.
+    /// Resets a stream whose client has stopped reading. The service gets no more events for it.
     public func reset(_ stream: StreamID) {
         core.engine.resetStream(stream, .enhanceYourCalm)
         flush()
     }
 
-    /// Writes what has gathered, in one write.
+    /// Sends the buffered output in one write.
     public func flush() {
         guard let context, !isFlushing else { return }
         isFlushing = true
         repeat {
             writeAll(context)
-            // A drained stream may be given more, which must not wait for the next occasion.
+            // The service may add output to a drained stream, which must not wait for the next
+            // flush.
             if !core.engine.drained.isEmpty { dispatch?() }
         } while core.engine.outbound.readableBytes > 0
         isFlushing = false
@@ -216,8 +221,8 @@ public final class GRPCServerConnection {
         while true {
             core.engine.pump()
             guard core.engine.outbound.readableBytes > 0 else { return }
-            // The write may call back into this object (errors, and writability as soon as it
-            // changes), so the core is not held during it.
+            // The write may reenter this object with an error or a writability change, so the core
+            // must not be borrowed during it.
             let bytes = core.engine.takeOutbound()
             sent &+= UInt64(bytes.readableBytes)
             if let directWrite {
@@ -229,19 +234,19 @@ public final class GRPCServerConnection {
         }
     }
 
-    /// Starts a graceful end: the client is told to open no more streams, and the connection closes
-    /// when the open ones have ended. Ending long-lived ones (watches) is the service's part.
+    /// Starts a graceful shutdown. The client may open no new streams, and the connection closes
+    /// when the open ones have ended. The service must end long-lived streams, such as watches.
     public func shutDownGracefully() {
         core.engine.beginShutdown()
         flush()
     }
 
-    /// Closes the connection at once.
+    /// Closes the connection immediately.
     public func close() {
         context?.close(promise: nil)
     }
 
-    /// Closes when everything written has left; then gives the client time to read it.
+    /// Closes the connection after all output is sent and the client has had time to read it.
     private func closeAfterWriting() {
         guard let context, !isClosing else { return }
         isClosing = true

@@ -1,15 +1,15 @@
 import NIOCore
 
-/// The SwiftNIO end of the server: one per connection, last in the pipeline.
+/// The server's SwiftNIO handler. Each connection has one, at the end of its pipeline.
 ///
-/// A read batch is what NIO hands out before `channelReadComplete`; answers that the service gives
-/// meanwhile leave in one write behind it. While the socket takes no more, nothing is read.
+/// A read batch is the input that NIO delivers before `channelReadComplete`. The responses produced
+/// during a batch are sent in one write after it. Reading pauses while the socket is full.
 public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler {
-    /// Bytes from the client.
+    /// The handler reads raw bytes from the client.
     public typealias InboundIn = ByteBuffer
-    /// Nothing stands behind this handler.
+    /// The handler is last in the pipeline, so it receives no writes.
     public typealias OutboundIn = Never
-    /// Bytes for the client.
+    /// The handler writes raw bytes to the client.
     public typealias OutboundOut = ByteBuffer
 
     private let service: Service
@@ -22,11 +22,13 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     @exclusivity(unchecked) private var messagesInRead: Int = 0
     @exclusivity(unchecked) private var awaitsTurn: Bool = false
 
-    /// A handler for one connection; the service may be shared within the event loop.
+    /// Creates the handler for one connection. The service may be shared within the event loop.
     ///
-    /// - Parameter rotation: shared within the event loop. Nil reads whatever arrives.
-    /// - Parameter plainHTTP: adds handlers to the channel of a request that is not gRPC. They
-    ///   receive `HTTPServerRequestPart` and send `HTTPServerResponsePart`. Nil rejects such requests.
+    /// - Parameter rotation: Shared by the event loop's connections, so that flooding ones take
+    ///   turns. Nil reads without limit.
+    /// - Parameter plainHTTP: Adds handlers to the channel of a request that is not gRPC. They
+    ///   receive `HTTPServerRequestPart` and send `HTTPServerResponsePart`. Nil rejects such
+    ///   requests.
     public init(
         service: Service, limits: HTTP2Limits = HTTP2Limits(), rotation: ReadRotation? = nil,
         plainHTTP: ((any Channel) throws -> Void)? = nil
@@ -38,23 +40,23 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         plain = plainHTTP.map { PlainHTTPStreams(on: connection, configure: $0) }
     }
 
-    /// Starts at once on a channel that is active already.
+    /// Starts serving immediately if the channel is already active.
     public func handlerAdded(context: ChannelHandlerContext) {
         if context.channel.isActive { start(context) }
     }
 
-    /// Starts.
+    /// Starts serving the connection.
     public func channelActive(context: ChannelHandlerContext) {
         start(context)
         context.fireChannelActive()
     }
 
-    /// Ends without the channel.
+    /// Cancels all open requests and notifies the service that the connection has ended.
     public func handlerRemoved(context: ChannelHandlerContext) {
         end()
     }
 
-    /// Ends with the channel.
+    /// Cancels all open requests and notifies the service that the connection has closed.
     public func channelInactive(context: ChannelHandlerContext) {
         end()
         context.fireChannelInactive()
@@ -81,23 +83,23 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         connection.attachment = nil
     }
 
-    /// Hands what the bytes mean to the service.
+    /// Decodes received bytes and dispatches their events to the service.
     public func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         received(unwrapInboundIn(data))
     }
 
-    /// Ends the read batch: one write takes all answers.
+    /// Ends the read batch, and sends all its responses in one write.
     public func channelReadComplete(context: ChannelHandlerContext) {
         readEnded()
         context.fireChannelReadComplete()
     }
 
-    /// Reads only while the socket takes what we write.
+    /// Applies backpressure by reading only while the socket is writable and reading is not paused.
     public func read(context: ChannelHandlerContext) {
         if asksForBytes() { context.read() }
     }
 
-    /// Goes on with what waited for the socket.
+    /// Resumes writing and reading when the socket becomes writable.
     public func channelWritabilityChanged(context: ChannelHandlerContext) {
         let isWritable = context.channel.isWritable
         connection.core.engine.isWritable = isWritable
@@ -113,13 +115,13 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         if holdsRead, asksForBytes() { context.read() }
     }
 
-    /// A failed socket is closed.
+    /// Closes the connection after a socket error.
     public func errorCaught(context: ChannelHandlerContext, error: any Error) {
         context.close(promise: nil)
     }
 
-    /// The common name in the client's certificate, if it showed one that is in order. To be set before
-    /// the handler is added.
+    /// The common name of the client's certificate, if the client presented a valid one. Set it
+    /// before the handler is added.
     package var certificateName: String? {
         get { connection.certificateName }
         set { connection.certificateName = newValue }
@@ -128,9 +130,9 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     /// Whether the client's connection preface has arrived, including its SETTINGS frame.
     package var hasReceivedPreface: Bool { connection.core.engine.hasReceivedSettings }
 
-    // MARK: Past the pipeline
+    // MARK: Direct I/O that bypasses the pipeline
 
-    /// What `channelRead` does with bytes.
+    /// Processes received bytes, like `channelRead`.
     package func received(_ bytes: ByteBuffer) {
         connection.readCount &+= 1
         connection.receivedBytes &+= UInt64(bytes.readableBytes)
@@ -140,7 +142,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         dispatchEvents()
     }
 
-    /// What `channelReadComplete` does.
+    /// Ends a read batch, like `channelReadComplete`.
     package func readEnded() {
         guard connection.isOpen else { return }
         service.readBatchComplete(on: connection)
@@ -159,21 +161,21 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
         }
     }
 
-    /// Whether to read on; if not, `read` is called on the pipeline later.
+    /// Returns whether to keep reading. If not, the handler later calls `read` on the pipeline.
     package func asksForBytes() -> Bool {
         holdsRead = !connection.core.engine.isWritable || connection.isReadingPaused || awaitsTurn
         return !holdsRead
     }
 
-    /// From now on bytes leave this way instead of through the pipeline. To be called once the
-    /// handler is in it.
+    /// Routes all further output through `write` instead of the pipeline. Call it after the handler
+    /// has been added.
     package func write(by write: @escaping (ByteBuffer) -> Void) {
-        // A closed connection would never release it.
+        // A closed connection would never release the closure.
         if connection.isOpen { connection.directWrite = write }
     }
 
-    /// Hands out events until there are none. A call of the service may flush, which may bring up
-    /// events again: they are taken by the loop that is already running.
+    /// Dispatches events until none is left. The service may flush and so produce more events,
+    /// which the running loop then handles.
     private func dispatchEvents() {
         guard !isDispatching else { return }
         isDispatching = true

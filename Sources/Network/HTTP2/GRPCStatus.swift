@@ -1,23 +1,23 @@
 import EtcdWire
 
-/// How a gRPC call ended.
+/// The final status of a gRPC call.
 public struct GRPCStatus: Equatable, Sendable {
     /// The status code.
     public let code: GRPCStatusCode
-    /// A text for humans, and for clients that compare texts.
+    /// A description of the error. Some clients match it literally.
     public let message: String
 
-    /// A status from code and text.
+    /// Creates a status from a code and an optional message.
     public init(_ code: GRPCStatusCode, _ message: String = "") {
         self.code = code
         self.message = message
     }
 
-    /// The status that an etcd error is sent as.
+    /// Creates the status with which an etcd error is sent.
     public init(_ error: EtcdError) {
         self.init(error.code, error.message)
     }
 
-    /// Success.
+    /// The status of a successful call.
     public static let ok = GRPCStatus(.ok)
 }

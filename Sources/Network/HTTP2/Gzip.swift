@@ -1,21 +1,21 @@
 import CZlib
 
-/// Messages that came compressed with gzip (RFC 1952).
+/// Decompresses gzip messages (RFC 1952).
 enum Gzip {
-    /// What became of a compressed message.
+    /// The result of decompressing a message.
     enum Inflated {
         case whole([UInt8])
-        /// There would be more bytes than allowed.
+        /// The decompressed size exceeds the limit.
         case tooLarge
         case damaged
     }
 
     private static let pieceBytes = 64 << 10
 
-    /// Takes a message apart; its size counts as it is then, not as it came.
+    /// Decompresses a message. The limit applies to the decompressed size.
     static func inflate(_ compressed: [UInt8], maximumBytes: Int) -> Inflated {
         var stream = z_stream()
-        // 16 asks for gzip's header and trailer, which hold the checksum.
+        // Adding 16 selects gzip's header and trailer, which contain the checksum.
         let window = MAX_WBITS + 16
         guard
             inflateInit2_(&stream, window, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
@@ -32,7 +32,7 @@ enum Gzip {
                 guard message.count <= maximumBytes else { return .tooLarge }
                 switch isOver {
                 case nil: return .damaged
-                // Bytes behind the end belong to nothing.
+                // Trailing bytes after the gzip stream are an error.
                 case true?: return stream.avail_in == 0 ? .whole(message) : .damaged
                 case false?: continue
                 }
@@ -40,7 +40,8 @@ enum Gzip {
         }
     }
 
-    /// Whether that was the last one; nil if the message is damaged or ends early.
+    /// Decompresses the next chunk. Returns whether it was the last, or nil if the input is corrupt
+    /// or truncated.
     private static func appendPiece(of stream: inout z_stream, to message: inout [UInt8]) -> Bool? {
         var code = Z_OK
         let piece = [UInt8](unsafeUninitializedCapacity: pieceBytes) { buffer, count in

@@ -1,17 +1,17 @@
 import EtcdWire
 
-/// Writes header blocks (RFC 7541 section 6): indexed fields of the static table and literals without
-/// indexing or Huffman coding. Such a block means the same at any time on any connection, so constant
-/// ones are made once. Only where a method says so a block has to do with the peer's dynamic table.
+/// Encodes header blocks (RFC 7541 section 6) from static table entries and literals, without
+/// indexing or Huffman coding. Such a block is valid at any time on any connection, so constant
+/// blocks are built once. Only the methods that mention the peer's dynamic table use it.
 struct HeaderBlockBuilder {
     private(set) var block: [UInt8]
 
-    /// Continues a block.
+    /// Creates a builder that appends to an existing block.
     init(block: [UInt8] = []) {
         self.block = block
     }
 
-    /// Appends a field of the static table, name and value.
+    /// Appends a reference to a static table entry, for both name and value.
     mutating func appendIndexed(_ index: UInt8) {
         precondition(index > 0 && index <= 61, "not in the static table")
         block.append(0x80 | index)
@@ -23,32 +23,32 @@ struct HeaderBlockBuilder {
         appendString(value)
     }
 
-    /// Appends a literal whose name is in the static table, and puts it first in the dynamic one.
+    /// Appends a literal whose name is in the static table, and inserts it into the dynamic table.
     mutating func appendIndexing(nameIndex: UInt8, _ value: some Collection<UInt8>) {
         appendInteger(Int(nameIndex), prefixBits: 6, pattern: 0x40)
         appendString(value)
     }
 
-    /// Appends a literal and puts it first in the dynamic table.
+    /// Appends a literal and inserts it into the dynamic table.
     mutating func appendIndexing(_ name: String, _ value: some Collection<UInt8>) {
         block.append(0x40)
         appendString(name.utf8)
         appendString(value)
     }
 
-    /// Appends a field of the dynamic table; the newest has place 0.
+    /// Appends a reference to a dynamic table entry. The newest entry is at position 0.
     mutating func appendDynamic(_ place: UInt8) {
         appendInteger(StaticTable.count + 1 + Int(place), prefixBits: 7, pattern: 0x80)
     }
 
-    /// Appends a literal.
+    /// Appends a field with a literal name and value.
     mutating func append(_ name: String, _ value: some Collection<UInt8>) {
         block.append(0)
         appendString(name.utf8)
         appendString(value)
     }
 
-    /// Appends a literal.
+    /// Appends a field with a literal name and a string value.
     mutating func append(_ name: String, _ value: String) {
         append(name, Array(value.utf8))
     }
@@ -58,7 +58,7 @@ struct HeaderBlockBuilder {
         block.append(contentsOf: bytes)
     }
 
-    /// RFC 7541 section 5.1.
+    /// Appends an integer with a prefix, as in RFC 7541 section 5.1.
     private mutating func appendInteger(_ value: Int, prefixBits: Int, pattern: UInt8) {
         let limit = 1 << prefixBits - 1
         if value < limit {
@@ -75,7 +75,7 @@ struct HeaderBlockBuilder {
     }
 }
 
-/// The numbers of the static table (RFC 7541 appendix A) that are used here.
+/// The indexes of the static table entries (RFC 7541 appendix A) that this module uses.
 enum StaticTable {
     static let authority: UInt8 = 1
     static let methodPOST: UInt8 = 3
@@ -90,7 +90,7 @@ enum StaticTable {
 
 /// The header blocks that a server sends.
 enum ResponseBlocks {
-    /// Before the first message of an answer.
+    /// The headers sent before a response's first message.
     static let head: [UInt8] = {
         var builder = HeaderBlockBuilder()
         builder.appendIndexed(StaticTable.status200)
@@ -98,14 +98,15 @@ enum ResponseBlocks {
         return builder.block
     }()
 
-    /// After the last message of an answer without an error.
+    /// The trailers of a successful response.
     static let trailersOK: [UInt8] = {
         var builder = HeaderBlockBuilder()
         builder.append("grpc-status", "0")
         return builder.block
     }()
 
-    /// `head` and `trailersOK` in other words: they put their fields into the peer's dynamic table.
+    /// Variants of `head` and `trailersOK` that also insert their fields into the peer's dynamic
+    /// table.
     static let tellingAnswer: (head: [UInt8], end: [UInt8]) = {
         var head = HeaderBlockBuilder()
         head.appendIndexed(StaticTable.status200)
@@ -115,8 +116,9 @@ enum ResponseBlocks {
         return (head.block, end.block)
     }()
 
-    /// The same for a peer that was told: two bytes and one, and nothing to be copied or compared (the
-    /// answer to a range takes h2load 12,200 instructions instead of 13,090).
+    /// Variants that refer to those table entries. They take two bytes and one, and the peer has
+    /// nothing to copy or compare: h2load needs 12,200 instructions per range response instead of
+    /// 13,090.
     static let toldAnswer: (head: [UInt8], end: [UInt8]) = {
         var head = HeaderBlockBuilder()
         head.appendIndexed(StaticTable.status200)
@@ -126,7 +128,7 @@ enum ResponseBlocks {
         return (head.block, end.block)
     }()
 
-    /// After the last message of an answer.
+    /// Returns the trailers sent after a response's last message.
     static func trailers(
         _ status: GRPCStatus, extra: [(name: String, value: String)]
     ) -> [UInt8] {
@@ -136,7 +138,7 @@ enum ResponseBlocks {
         return builder.block
     }
 
-    /// An answer without a message, in one block ("Trailers-Only").
+    /// Returns the single block of a response without messages ("Trailers-Only").
     static func trailersOnly(
         _ status: GRPCStatus, extra: [(name: String, value: String)], httpStatus: Int = 200
     ) -> [UInt8] {
@@ -160,7 +162,7 @@ enum ResponseBlocks {
             builder.append("grpc-message", PercentCoding.encode(status.message))
         }
         for field in extra {
-            // Trailers hold ASCII; a value of ours may hold any text.
+            // Trailer values must be ASCII, but ours may contain any text.
             builder.append(field.name, PercentCoding.encode(field.value))
         }
     }

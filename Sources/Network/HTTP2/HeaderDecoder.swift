@@ -2,11 +2,11 @@ import Glibc
 import NIOCore
 import NIOHPACK
 
-/// Decodes header blocks and remembers what the last few meant.
+/// Decodes header blocks and caches the results for the last few.
 ///
-/// A busy client sends the same block over and over: once its headers are in the dynamic table, a
-/// request head is a handful of index bytes. As long as no block changes the table, equal bytes
-/// mean equal headers, so the block is compared instead of decoded and checked again.
+/// A busy client sends the same block repeatedly: once its headers are in the dynamic table, a
+/// request head is a few index bytes. As long as no block changes the table, equal bytes mean equal
+/// headers, so a comparison replaces decoding and validation.
 package struct HeaderDecoder<Parsed> {
     private struct Remembered {
         let block: [UInt8]
@@ -22,7 +22,8 @@ package struct HeaderDecoder<Parsed> {
     private var nextPlace = 0
     private let parse: (HPACKHeaders, _ opening: Bool) -> Parsed
 
-    /// `parse` makes of decoded fields what is remembered; it must depend on nothing else.
+    /// Creates a decoder. The results of `parse` are cached, so it must depend only on its
+    /// arguments.
     package init(
         maximumHeaderListBytes: Int, parse: @escaping (HPACKHeaders, _ opening: Bool) -> Parsed
     ) {
@@ -33,8 +34,8 @@ package struct HeaderDecoder<Parsed> {
         self.parse = parse
     }
 
-    /// Decodes the block in `range` of what was received. `opening` tells a stream's first block
-    /// from its trailers. A failure leaves the compression state unusable and must end the
+    /// Decodes the block in `range` of the received bytes. `opening` distinguishes a stream's first
+    /// block from its trailers. A failure leaves the compression state unusable and must end the
     /// connection.
     package mutating func decode(
         _ received: [UInt8], _ range: Range<Int>, opening: Bool
@@ -66,7 +67,7 @@ package struct HeaderDecoder<Parsed> {
         return parsed
     }
 
-    /// Whether the bytes in `range`, as many as the block has, are the block.
+    /// Returns whether the bytes in `range`, which has the block's length, equal the block.
     private static func equal(_ received: [UInt8], _ range: Range<Int>, _ block: [UInt8]) -> Bool {
         precondition(range.lowerBound >= 0 && range.lowerBound + block.count <= received.count)
         return received.withUnsafeBytes { received in
@@ -85,9 +86,9 @@ package struct HeaderDecoder<Parsed> {
     }
 }
 
-/// Looks at the shape of a header block (RFC 7541 section 6) without decoding it.
+/// Scans the structure of a header block (RFC 7541 section 6) without decoding it.
 enum HeaderBlockScan {
-    /// True if the block adds to the dynamic table or changes its size, or is not well-formed.
+    /// Returns whether the block adds to the dynamic table, resizes it, or is malformed.
     static func changesTable(_ block: [UInt8]) -> Bool {
         var position = 0
         while position < block.count {

@@ -1,8 +1,8 @@
-/// Why the bytes of a stream are not gRPC messages that we take.
+/// The reason why a stream's bytes are not accepted as gRPC messages.
 package enum MessageViolation: Equatable {
-    /// The compressed flag is set, and the stream's head names no encoding.
+    /// The compressed flag is set, but the stream's headers name no encoding.
     case compressed
-    /// The message isn't what its encoding makes.
+    /// The message cannot be decompressed.
     case damaged
     /// The compressed flag is neither 0 nor 1.
     case invalidFlag
@@ -16,9 +16,9 @@ package enum MessageViolation: Equatable {
     case truncated
 }
 
-/// A gRPC message of which a part has come.
+/// Reassembles a stream's gRPC messages from DATA frames.
 package struct MessageAssembly {
-    /// Prefix bytes so far, most significant first.
+    /// The prefix bytes received so far, most significant first.
     private var prefix: UInt64 = 0
     private var prefixCount = 0
     /// The announced length, once the prefix is complete and checked.
@@ -26,28 +26,28 @@ package struct MessageAssembly {
     private var isCompressed = false
     /// Whether the stream's messages may be compressed with gzip.
     package var acceptsGzip = false
-    /// The body is plain HTTP: each DATA frame is passed on as it is.
+    /// Whether the body is plain HTTP, whose DATA frames are passed on unchanged.
     var isUnframed = false
     package private(set) var bytes: [UInt8] = []
 
-    /// An assembly between two messages.
+    /// Creates an empty assembly.
     package init() {}
 
-    /// True between two messages.
+    /// True if no message is partly received.
     package var isEmpty: Bool { prefixCount == 0 }
 
-    /// What `take` did.
+    /// The result of `take`.
     package enum Taken {
-        /// All bytes are used up and the message is not complete.
+        /// All bytes are consumed, and the message is still incomplete.
         case incomplete
-        /// The message is complete; more bytes may be left.
+        /// The message is complete. More bytes may remain in the range.
         case message([UInt8])
-        /// The stream cannot go on.
+        /// The stream is invalid and must be ended.
         case violation(MessageViolation)
     }
 
-    /// Takes bytes from `range` of what was received up to the end of one message and moves the
-    /// range's start behind them.
+    /// Consumes received bytes from `range`, up to the end of one message, and advances the range
+    /// past them.
     package mutating func take(
         from received: [UInt8], _ range: inout Range<Int>, maximumMessageBytes: Int
     ) -> Taken {
@@ -74,8 +74,8 @@ package struct MessageAssembly {
             }
             return isCompressed ? inflate(message, maximumMessageBytes) : .message(message)
         }
-        // Not reserved at once: an announced length costs the peer five bytes, real ones cost it
-        // what they cost us.
+        // Do not reserve the announced length: it costs an attacker only five bytes, whereas real
+        // data costs both sides equally.
         bytes.append(contentsOf: received[part])
         guard bytes.count == expectedBytes else { return .incomplete }
         let message = bytes
@@ -120,7 +120,7 @@ package struct MessageAssembly {
         case violation(MessageViolation)
     }
 
-    /// Judges the five prefix bytes.
+    /// Validates the five-byte message prefix.
     private mutating func check(prefix: UInt64, maximumMessageBytes: Int) -> PrefixCheck {
         let length = Int(truncatingIfNeeded: prefix & 0xffff_ffff)
         switch prefix >> 32 {

@@ -1,8 +1,8 @@
 import TextDecoding
 
-/// `grpc-message` in its percent encoding (gRPC over HTTP/2, "Responses").
+/// The percent encoding of `grpc-message` (gRPC over HTTP/2, "Responses").
 package enum PercentCoding {
-    /// Longer texts are cut: many clients accept 8 KiB of headers in all.
+    /// Longer text is truncated, because many clients accept only 8 KiB of headers in total.
     static let maximumEncodedBytes = 4_096
 
     /// Keeps printable ASCII except '%'; every other byte becomes %XX.
@@ -23,12 +23,12 @@ package enum PercentCoding {
         return encoded
     }
 
-    /// The same as a header's value.
+    /// Returns the encoded text as a header value.
     package static func header(_ text: String) -> String {
         String(decoding: encode(text), as: UTF8.self)
     }
 
-    /// The inverse; what is no valid escape stands for itself.
+    /// Decodes percent escapes. An invalid escape is left as it is.
     package static func decode(_ text: String) -> String {
         guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
         return String(decoding: PercentDecoding.decode(text.utf8), as: UTF8.self)

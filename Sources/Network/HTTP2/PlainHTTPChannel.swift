@@ -27,7 +27,7 @@ final class PlainHTTPChannel: Channel, ChannelCore, @unchecked Sendable {
         if isActive { pipeline.syncOperations.fireChannelRead(NIOAny(part)) }
     }
 
-    /// Notifies the handlers later, because one of them may be writing right now.
+    /// Closes the channel. The handlers are notified later, because one of them may be writing now.
     func deactivate() {
         isActive = false
         eventLoop.execute { [self] in

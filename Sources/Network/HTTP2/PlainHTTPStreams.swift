@@ -1,12 +1,13 @@
 import NIOCore
 import NIOHTTP1
 
-/// The requests on one HTTP/2 connection that are not gRPC. Each gets a channel of its own, so the
-/// handlers written for HTTP/1.1 serve it.
+/// Serves the non-gRPC requests of one HTTP/2 connection. Each request gets its own channel, so
+/// that the HTTP/1.1 handlers can serve it.
 final class PlainHTTPStreams {
-    /// Further requests are refused, which tells the client that it may retry them.
+    /// The limit on open requests. Further streams get REFUSED_STREAM, which allows the client to
+    /// retry.
     static let maxStreams = 10_000
-    /// The same applies while the client leaves this many response bytes unread.
+    /// New streams are also refused while the client leaves this many response bytes unread.
     static let maxUnsentBytes = 32 << 20
 
     let connection: GRPCServerConnection
@@ -14,7 +15,7 @@ final class PlainHTTPStreams {
     @exclusivity(unchecked) private var channels: [StreamID: PlainHTTPChannel] = [:]
     /// Streams whose response is complete but perhaps not yet sent.
     @exclusivity(unchecked) private var finishing: Set<StreamID> = []
-    /// Streams that were answered before their request ended. Ending one now would reset it, and
+    /// Streams whose response finished before their request. Ending one now would reset it, and
     /// curl would discard the response.
     private var lingering: Set<StreamID> = []
 
@@ -25,7 +26,7 @@ final class PlainHTTPStreams {
 
     func contains(_ id: StreamID) -> Bool { channels[id] != nil }
 
-    /// Returns false if the event belongs to gRPC.
+    /// Handles an event of a plain HTTP stream. Returns false if the event belongs to gRPC.
     func handle(_ event: ServerCore.Event) -> Bool {
         switch event {
         case .request(let id, let head, let isEnd):
@@ -81,7 +82,7 @@ final class PlainHTTPStreams {
             builder.append(nameIndex: StaticTable.status200, String(head.status.code).utf8)
             for (name, value) in head.headers {
                 let name = name.lowercased()
-                // RFC 9113, section 8.2.2.
+                // HTTP/2 forbids connection-specific fields (RFC 9113, section 8.2.2).
                 if name != "connection", name != "transfer-encoding" { builder.append(name, value) }
             }
             connection.core.engine.sendHeaders(id, builder.block, endStream: false)
@@ -92,7 +93,7 @@ final class PlainHTTPStreams {
             guard let slot = connection.core.engine.streams.find(id.rawValue),
                 !connection.core.engine.streams[slot].isRemoteClosed
             else { return connection.core.engine.sendEnd(id, []) }
-            // The client may now cut its body short.
+            // The client may now end its body before content-length is reached.
             connection.core.engine.streams[slot].promisedBodyBytes = -1
             lingering.insert(id)
         }

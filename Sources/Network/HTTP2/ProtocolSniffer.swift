@@ -1,13 +1,15 @@
 import NIOCore
 import NIOHTTP1
 
-/// Decides by the first bytes of a connection what is spoken on it: the HTTP/2 preface leads to
-/// gRPC, everything else to HTTP/1.1. Put it last in the pipeline; it replaces itself with what the
-/// chosen closure adds, so that TLS may stand before it unnoticed.
+/// Detects a connection's protocol from its first bytes: the HTTP/2 preface selects gRPC, and
+/// anything else HTTP/1.1.
+///
+/// Add it at the end of the pipeline, after TLS if there is any. It replaces itself with the
+/// handlers that the chosen closure adds.
 public final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHandler {
-    /// Bytes from the client.
+    /// The handler reads raw bytes from the client.
     public typealias InboundIn = ByteBuffer
-    /// The same bytes, for whoever is chosen.
+    /// The handler forwards those bytes to the chosen protocol's handlers.
     public typealias InboundOut = ByteBuffer
 
     /// Adds the handlers of a protocol to the end of the channel's pipeline.
@@ -18,15 +20,18 @@ public final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHandl
     private var received = ByteBuffer()
     private var isDecided = false
 
-    /// `http2` usually adds a `GRPCServerHandler`, `http1` calls `addHTTP1Handlers`.
+    /// Creates a sniffer. `http2` usually adds a `GRPCServerHandler`, and `http1` calls
+    /// `addHTTP1Handlers`.
     public init(http2: @escaping Configure, http1: @escaping Configure) {
         configureHTTP2 = http2
         configureHTTP1 = http1
     }
 
-    /// Adds NIO's HTTP/1.1 server pipeline and `handler` behind it. `handler` receives
-    /// `HTTPServerRequestPart` and sends `HTTPServerResponsePart`; requests may come to it while earlier
-    /// ones aren't answered, and it hears of what isn't HTTP as an error.
+    /// Adds NIO's HTTP/1.1 server pipeline, followed by `handler`.
+    ///
+    /// `handler` receives `HTTPServerRequestPart` and sends `HTTPServerResponsePart`. It may
+    /// receive pipelined requests before it has responded to earlier ones, and it receives parse
+    /// errors through `errorCaught`.
     public static func addHTTP1Handlers(
         _ handler: some ChannelHandler, to channel: any Channel
     ) throws {
@@ -35,7 +40,7 @@ public final class ProtocolSniffer: ChannelInboundHandler, RemovableChannelHandl
         try channel.pipeline.syncOperations.addHandler(handler)
     }
 
-    /// Looks at the first bytes until they decide.
+    /// Buffers the first bytes until they identify the protocol.
     public func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         received.writeBuffer(&bytes)

@@ -1,10 +1,10 @@
-/// Makes request header blocks. What all calls of a connection share is made once; like everything
-/// we encode it stays out of the dynamic table, so equal calls have equal bytes.
+/// Encodes request header blocks, and caches the parts that a connection's calls share. It does not
+/// use the dynamic table, so equal calls have equal bytes.
 package struct RequestBlocks {
     private let authority: String
     private let isSecure: Bool
     private let userAgent: String
-    /// Blocks without metadata and timeout, by path.
+    /// The cached blocks without metadata and timeout, by path.
     private var plain: [String: [UInt8]] = [:]
     /// The previous call's metadata, encoded. It is usually one token, the same for every call.
     private var last: (metadata: [(name: String, value: String)], block: [UInt8]) = ([], [])
@@ -16,7 +16,7 @@ package struct RequestBlocks {
         self.userAgent = userAgent
     }
 
-    /// The header block of a call.
+    /// Returns the header block for a call.
     package mutating func block(
         path: String, metadata: [(name: String, value: String)], timeoutNanoseconds: Int64?
     ) -> [UInt8] {
@@ -29,7 +29,7 @@ package struct RequestBlocks {
         return builder.block + encoded(metadata)
     }
 
-    /// Whether the names and values are valid in HTTP/2, which `block` requires.
+    /// Returns whether the names and values are valid in HTTP/2, which `block` requires.
     func canEncode(_ metadata: [(name: String, value: String)]) -> Bool {
         metadata.elementsEqual(last.metadata, by: ==)
             || metadata.allSatisfy {

@@ -1,26 +1,26 @@
 import EtcdWire
 import NIOHPACK
 
-/// What a client asks for before it sends a message. Shared by every request of a connection that
-/// began with the same headers.
+/// The parsed headers of a request. A connection's requests with identical headers share one
+/// instance.
 public final class RequestHead: Sendable {
     /// The method's path, such as `/etcdserverpb.KV/Put`.
     public let path: String
-    /// The method of the API that the path names; nil for none.
+    /// The API method that the path names; nil if it is unknown.
     public let method: RPCMethod?
-    /// How long the caller waits (`grpc-timeout`); nil means for ever.
+    /// The client's timeout (`grpc-timeout`); nil if it set none.
     public let timeoutNanoseconds: Int64?
-    /// The caller wants an error while the member has no leader (`hasleader: true`).
+    /// Whether the request must fail while the member has no leader (`hasleader: true`).
     public let requiresLeader: Bool
-    /// The authentication token: metadata `token`, else `authorization`.
+    /// The authentication token, from the metadata `token` or else `authorization`.
     public let token: String?
-    /// Why the caller makes a change (`martlet-reason`), percent-encoded as `grpc-message` is.
+    /// The client's reason for a change, decoded from the percent-encoded `martlet-reason` header.
     public let reason: String?
-    /// Messages may come compressed (`grpc-encoding: gzip`).
+    /// Whether messages may be compressed (`grpc-encoding: gzip`).
     let sendsGzip: Bool
-    /// An ordinary HTTP request, whose body has no gRPC framing.
+    /// Whether this is a plain HTTP request, whose body has no gRPC framing.
     let isPlainHTTP: Bool
-    /// All header fields, in the order in which they came.
+    /// All header fields, in the order received.
     public let fields: HPACKHeaders
 
     init(
@@ -40,25 +40,26 @@ public final class RequestHead: Sendable {
     }
 }
 
-/// What a block of request headers comes to.
+/// The result of validating a block of request headers.
 package enum RequestVerdict {
-    /// A gRPC request, with the body length that `content-length` promises, or -1.
+    /// A valid request, with the body length from `content-length`, or -1 without that header.
     case accepted(RequestHead, promisedBodyBytes: Int)
-    /// HTTP that cannot be answered as gRPC, or gRPC that we don't serve: answered at once.
+    /// A request that is not gRPC or uses an unsupported feature. It gets this error response
+    /// immediately.
     case refused(httpStatus: Int, GRPCStatus, extra: [(name: String, value: String)])
-    /// No valid HTTP/2 request (RFC 9113 section 8.1.1): a stream error.
+    /// A malformed HTTP/2 request (RFC 9113 section 8.1.1), which is a stream error.
     case malformed
-    /// Fields after the body, which carry no meaning in a request.
+    /// Trailers, which have no meaning in a request.
     case trailers
 
-    /// Judges the fields of a header block.
+    /// Validates the fields of a header block.
     static func parse(
         _ fields: HPACKHeaders, opening: Bool, maximumBytes: Int = .max,
         acceptsPlainHTTP: Bool = false
     ) -> RequestVerdict {
         let byteCount = fields.reduce(0) { $0 + $1.name.utf8.count + $1.value.utf8.count + 32 }
         guard byteCount <= maximumBytes else {
-            // Of trailers nothing is kept.
+            // Oversized trailers are harmless, because they are discarded.
             let text = "grpc: received \(byteCount) bytes of metadata, \(maximumBytes) are allowed"
             return opening
                 ? .refused(httpStatus: 200, GRPCStatus(.resourceExhausted, text), extra: [])
@@ -115,7 +116,7 @@ package enum RequestVerdict {
         return .accepted(head, promisedBodyBytes: parts.contentLength)
     }
 
-    /// `application/grpc`, alone or followed by `+` or `;`.
+    /// Returns whether the content type is `application/grpc`, alone or followed by `+` or `;`.
     static func isGRPC(contentType: String) -> Bool {
         let prefix = "application/grpc"
         guard contentType.lowercased().hasPrefix(prefix) else { return false }
@@ -124,7 +125,7 @@ package enum RequestVerdict {
     }
 }
 
-/// The fields of a request head, taken apart; nil when they break a rule of RFC 9113 section 8.
+/// The parsed fields of a request head. The initializer fails if they violate RFC 9113 section 8.
 private struct RequestParts {
     let fields: HPACKHeaders
     var method: String?
@@ -154,7 +155,7 @@ private struct RequestParts {
         }
     }
 
-    /// Each pseudo-header field is known and there at most once.
+    /// Stores a pseudo-header field. Returns false if it is unknown or repeated.
     private mutating func takePseudo(_ name: String, _ value: String) -> Bool {
         switch name {
         case ":method":
@@ -197,7 +198,7 @@ private struct RequestParts {
     }
 }
 
-/// What HTTP/2 allows in field names and values (RFC 9113 section 8.2.1).
+/// Validates field names and values (RFC 9113 section 8.2.1).
 enum FieldRules {
     static func isValid(name: String) -> Bool {
         !name.isEmpty
@@ -211,7 +212,7 @@ enum FieldRules {
         value.utf8.allSatisfy { $0 != 0 && $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
     }
 
-    /// Digits only, small enough for an Int.
+    /// Parses a value that consists only of digits and fits an `Int`.
     static func contentLength(_ value: String) -> Int? {
         guard !value.isEmpty, value.utf8.allSatisfy({ $0 >= 0x30 && $0 <= 0x39 }) else {
             return nil
@@ -220,7 +221,7 @@ enum FieldRules {
     }
 }
 
-/// The header `grpc-timeout`: at most eight digits and a unit.
+/// The format of the `grpc-timeout` header: at most eight digits and a unit.
 enum GRPCTimeout {
     private static let units: [(symbol: UInt8, nanoseconds: Int64)] = [
         (UInt8(ascii: "n"), 1), (UInt8(ascii: "u"), 1_000), (UInt8(ascii: "m"), 1_000_000),
@@ -228,8 +229,8 @@ enum GRPCTimeout {
         (UInt8(ascii: "H"), 3_600_000_000_000),
     ]
 
-    /// Nanoseconds, or nil if the text is no timeout. 99,999,999 hours are more than an Int64 of
-    /// nanoseconds holds and mean its maximum.
+    /// Returns the timeout in nanoseconds, or nil if the text is invalid. A value that overflows
+    /// `Int64`, such as 99,999,999 hours, is clamped.
     static func parse(_ text: String) -> Int64? {
         guard let symbol = text.utf8.last,
             let unit = units.first(where: { $0.symbol == symbol })
@@ -242,7 +243,7 @@ enum GRPCTimeout {
         return overflow ? .max : product
     }
 
-    /// The text for a timeout, in the finest unit that fits eight digits, rounded up.
+    /// Formats a timeout in the finest unit that fits in eight digits, rounding up.
     static func format(nanoseconds: Int64) -> String {
         let nanoseconds = max(nanoseconds, 1)
         for unit in units {

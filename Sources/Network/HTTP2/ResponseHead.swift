@@ -1,19 +1,19 @@
 import EtcdWire
 import NIOHPACK
 
-/// What a block of response headers comes to.
+/// The result of validating a block of response headers.
 package enum ResponseVerdict {
-    /// The answer begins; messages follow.
+    /// The response begins, and messages follow.
     case head
-    /// An interim response (1xx); the real one follows.
+    /// An interim response (1xx), which the final one follows.
     case interim
-    /// The answer ends.
+    /// The response ends with this status.
     case end(GRPCStatus, trailers: [ResponseField])
-    /// No valid HTTP/2 response.
+    /// A malformed HTTP/2 response.
     case malformed
 
-    /// Judges the fields of a header block. A block that opens the answer and already has a
-    /// `grpc-status` is the whole answer ("Trailers-Only").
+    /// Validates the fields of a header block. An opening block that has a `grpc-status` is the
+    /// whole response ("Trailers-Only").
     static func parse(_ fields: HPACKHeaders, opening: Bool) -> ResponseVerdict {
         var httpStatus: Int?
         var grpcStatus: String?
@@ -60,8 +60,8 @@ package enum ResponseVerdict {
         return .end(GRPCStatus(code, grpcMessage), trailers: extra)
     }
 
-    /// The mapping for answers that do not come from a gRPC server (gRPC's
-    /// "HTTP to gRPC Status Code Mapping").
+    /// Maps the HTTP status of a response that is not from a gRPC server (gRPC's "HTTP to gRPC
+    /// Status Code Mapping").
     static func status(httpStatus: Int) -> GRPCStatus {
         let code: GRPCStatusCode =
             switch httpStatus {
@@ -78,8 +78,8 @@ package enum ResponseVerdict {
 
 /// A header field of a response.
 public struct ResponseField: Equatable, Sendable {
-    /// Lower-case.
+    /// The field's name, in lower case.
     public let name: String
-    /// Decoded text.
+    /// The field's value, with percent escapes decoded.
     public let value: String
 }

@@ -1,29 +1,29 @@
 import EtcdWire
 import NIOCore
 
-/// gRPC on the server's side of an `Engine`: request heads are judged, what we don't serve is
-/// answered here, and the owner sees requests and messages only.
+/// The server side of gRPC on an `Engine`. It validates request headers and rejects unsupported
+/// requests itself, so the owner sees only valid requests and their messages.
 package struct ServerCore: ~Copyable {
-    /// What the owner has to react to.
+    /// An event that the owner must handle.
     package enum Event {
-        /// Everything received is used up.
+        /// All received bytes are consumed.
         case needsBytes
-        /// A request; give it a tag with `setTag`.
+        /// A new request, which the owner should tag with `setTag`.
         case request(StreamID, RequestHead, isEnd: Bool)
-        /// A message of a request; `isLast` when nothing can follow it.
+        /// A request message. `isLast` is true if the client ended the stream with it.
         case message(StreamID, tag: UInt64, [UInt8], isLast: Bool)
-        /// The client is done, and its last message was handed out before.
+        /// The client ended the stream, and its last message was already delivered.
         case ended(StreamID, tag: UInt64)
-        /// The request is over before it was answered.
+        /// The request ended before the owner finished its response.
         case cancelled(StreamID, tag: UInt64)
-        /// A long queue of unsent bytes has become short.
+        /// A stream's backlog of unsent bytes has fallen below the threshold.
         case drained(StreamID, tag: UInt64)
-        /// The connection is over: write what is outbound and close.
+        /// The connection has failed. Write the outbound bytes and close it.
         case failed(HTTP2ConnectionError)
     }
 
     package var engine: Engine<RequestVerdict>
-    /// Whether the peer's dynamic table holds the fields of a plain answer.
+    /// Whether the peer's dynamic table holds the fields of a successful response.
     private var hasToldPeer = false
 
     package init(limits: HTTP2Limits, acceptsPlainHTTP: Bool = false) {
@@ -36,18 +36,18 @@ package struct ServerCore: ~Copyable {
         engine.start()
     }
 
-    /// Sets the number that later events of the stream carry.
+    /// Sets the tag that the stream's later events carry.
     package mutating func setTag(_ id: StreamID, _ tag: UInt64) {
         guard let slot = engine.streams.find(id.rawValue) else { return }
         engine.streams[slot].tag = tag
     }
 
-    /// True while the owner still owes the stream an answer.
+    /// Returns whether the stream is open and the owner has not finished its response.
     func isUnanswered(_ id: StreamID) -> Bool {
         engine.streams.find(id.rawValue).map { !engine.isAnswered($0) } ?? false
     }
 
-    /// The next event, after answering what needs no owner.
+    /// Returns the next event for the owner, after handling those that do not concern it.
     package mutating func nextEvent() -> Event {
         while true {
             switch engine.nextEvent() {
@@ -98,8 +98,8 @@ package struct ServerCore: ~Copyable {
         }
     }
 
-    /// Ends a stream whose client broke a rule that gRPC has a status for. Unsent messages are
-    /// dropped, and the stream is reset then: a cut message cannot be followed by a status.
+    /// Ends a stream with the gRPC status for the client's violation. If output is pending, the
+    /// stream is reset instead, because a status cannot follow a partial message.
     private mutating func abort(_ id: StreamID, _ status: GRPCStatus) {
         guard let slot = engine.streams.find(id.rawValue) else { return }
         if engine.streams[slot].unsent == nil, engine.streams[slot].owedBytes == 0 {
@@ -109,7 +109,7 @@ package struct ServerCore: ~Copyable {
         }
     }
 
-    /// Resets a stream whose request is no request. Nobody has heard of it.
+    /// Resets a stream with a malformed request, which the owner has not seen.
     private mutating func refuse(_ id: StreamID) -> Event? {
         engine.resetStream(id, .protocolError)
         do throws(HTTP2ConnectionError) {
@@ -121,7 +121,7 @@ package struct ServerCore: ~Copyable {
         }
     }
 
-    /// A header block after the body.
+    /// Handles a header block after the body, which must be trailers that end the stream.
     private mutating func close(
         _ id: StreamID, _ tag: UInt64, _ verdict: RequestVerdict, isEnd: Bool
     ) -> Event? {
@@ -132,9 +132,9 @@ package struct ServerCore: ~Copyable {
         return .ended(id, tag: tag)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// Sends one message of an answer; false when the stream is gone.
+    /// Sends one response message. Returns false if the stream is closed.
     @discardableResult
     package mutating func sendMessage(
         _ id: StreamID, _ write: (inout ByteBuffer) -> Void
@@ -142,19 +142,19 @@ package struct ServerCore: ~Copyable {
         engine.sendMessage(id, head: head, write)
     }
 
-    /// The same with the message's bytes at hand.
+    /// Sends one response message from an array. Returns false if the stream is closed.
     @discardableResult
     package mutating func sendMessage(_ id: StreamID, _ message: [UInt8]) -> Bool {
         engine.sendMessage(id, head: head, message: message)
     }
 
-    /// Begins a message that comes piece by piece; false when the stream is gone.
+    /// Begins a message that is sent in pieces. Returns false if the stream is closed.
     @discardableResult
     package mutating func beginMessage(_ id: StreamID, byteCount: Int) -> Bool {
         engine.beginMessage(id, head: head, byteCount: byteCount)
     }
 
-    /// Answers with one message and status OK.
+    /// Responds with one message and status OK.
     package mutating func sendUnary(_ id: StreamID, _ message: [UInt8]) {
         let words: (head: [UInt8], end: [UInt8]) =
             if engine.hasLostPeerTable {
@@ -168,7 +168,8 @@ package struct ServerCore: ~Copyable {
             hasToldPeer = true
         } else {
             sendMessage(id) { $0.writeBytes(message) }
-            // It may wait in the queue, and the peer's table change meanwhile.
+            // Use literal trailers, because the peer's table may change while they wait in the
+            // queue.
             engine.sendEnd(id, ResponseBlocks.trailersOK)
         }
     }
@@ -178,29 +179,29 @@ package struct ServerCore: ~Copyable {
             ? ResponseBlocks.toldAnswer.head : ResponseBlocks.head
     }
 
-    /// The requests that the owner has not answered, with their tags.
+    /// The requests whose response the owner has not finished, with their tags.
     var unanswered: [(stream: StreamID, tag: UInt64)] {
         engine.streams.slotIndices
             .filter { engine.streams[$0].id != 0 && !engine.isAnswered($0) }
             .map { (StreamID(engine.streams[$0].id), engine.streams[$0].tag) }
     }
 
-    /// What a stream is reset with that can't end with its status any more.
+    /// Returns the reset code for a stream that can no longer end with its status.
     private static func resetCode(_ code: GRPCStatusCode) -> HTTP2ErrorCode {
         if code == .resourceExhausted { return .enhanceYourCalm }
-        // Clients whose deadline has passed show it as that.
+        // A client whose deadline has passed reports CANCEL as an exceeded deadline.
         if code == .deadlineExceeded { return .cancel }
         return .internalError
     }
 
-    /// Ends an answer. In the middle of a message the stream is reset instead: a cut message can't
-    /// be followed by a status.
+    /// Ends a response. In the middle of a message the stream is reset instead, because a status
+    /// cannot follow a partial message.
     package mutating func finish(
         _ id: StreamID, _ status: GRPCStatus, trailers: [(name: String, value: String)]
     ) {
         guard let slot = engine.streams.find(id.rawValue) else { return }
         guard engine.streams[slot].owedBytes == 0 else {
-            precondition(status.code != .ok, "a message ended before its end")
+            precondition(status.code != .ok, "status OK cannot follow a partial message")
             return engine.resetStream(id, Self.resetCode(status.code))
         }
         engine.sendEnd(
@@ -212,7 +213,7 @@ package struct ServerCore: ~Copyable {
 }
 
 extension MessageViolation {
-    /// What the sender of the message is told; the texts are grpc-go's.
+    /// The status sent to the message's sender, with grpc-go's texts.
     var status: GRPCStatus {
         switch self {
         case .compressed:

@@ -2,9 +2,9 @@ import NIOCore
 
 /// One open stream.
 struct Stream {
-    /// 0 marks a free slot.
+    /// The stream ID; 0 marks a free slot.
     var id: UInt32 = 0
-    /// The owner's own number for what runs on this stream.
+    /// A number that the owner associates with the stream.
     var tag: UInt64 = 0
     /// The peer has sent END_STREAM.
     var isRemoteClosed = false
@@ -14,28 +14,29 @@ struct Stream {
     var hasSentHeaders = false
     /// The peer has sent its first header block.
     var hasReceivedHeaders = false
-    /// The stream is in the queue of those with something to send.
+    /// The stream is in the engine's send queue.
     var isQueued = false
-    /// The owner waits to hear that the queue has drained.
+    /// The owner must be notified when the stream's backlog has drained.
     var awaitsDrain = false
     var sendWindow = SendWindow(0)
     var receiveWindow = ReceiveWindow(0)
-    /// Bytes of messages that the owner was given and has not consumed.
+    /// The bytes of delivered messages that the owner has not consumed.
     var unconsumedBytes = 0
-    /// Body bytes that `content-length` still promises; -1 without the header.
+    /// The body bytes still expected from `content-length`; -1 without that header.
     var promisedBodyBytes = -1
     var assembly = MessageAssembly()
-    /// Bytes of the message being sent that the owner hasn't given yet.
+    /// The bytes of the current outgoing message that the owner has not supplied yet.
     var owedBytes = 0
     /// Message bytes (prefixes included) that wait for a window or the socket.
     var unsent: ByteBuffer?
-    /// The header block that ends the stream once `unsent` is gone; empty: END_STREAM on DATA.
+    /// The header block that ends the stream after `unsent`. An empty block means END_STREAM on
+    /// DATA.
     var unsentEnd: [UInt8]?
 
     var unsentBytes: Int { unsent?.readableBytes ?? 0 }
 
-    /// Makes a free slot a new stream. What a free slot holds is empty already, so that the common
-    /// short stream touches no reference count.
+    /// Initializes a free slot for a new stream. Its buffers are already empty, so the common short
+    /// stream touches no reference count.
     mutating func open(_ id: UInt32, sendWindow: SendWindow, receiveWindow: ReceiveWindow) {
         self.id = id
         self.sendWindow = sendWindow
@@ -52,7 +53,7 @@ struct Stream {
         owedBytes = 0
     }
 
-    /// Makes the stream's slot free.
+    /// Frees the stream's slot.
     mutating func close() {
         id = 0
         if !assembly.isEmpty || assembly.acceptsGzip || assembly.isUnframed {
@@ -63,28 +64,30 @@ struct Stream {
     }
 }
 
-/// The open streams of one connection, found by id.
+/// The open streams of one connection, indexed by ID.
 ///
-/// Streams lie in slots of one array, so that they change in place. The index is a hash table with
-/// linear probing: ids come in ascending order and most streams are short, which a multiplication
-/// spreads well; the factor is drawn per process, so that a peer cannot choose ids that collide.
+/// Streams are stored in the slots of one array, so that they are modified in place. The index is a
+/// hash table with linear probing. IDs ascend and most streams are short, so a multiplicative hash
+/// spreads them well. The factor is random per process, so that a peer cannot choose IDs that
+/// collide.
 package struct StreamTable {
     private static let keptSlots = 1_024
     private static let processFactor = UInt64.random(in: .min ... .max) | 1
 
     package private(set) var count = 0
-    /// A copy: each look at the static one asks whether it is there yet.
+    /// A copy of `processFactor`, which avoids the lazy initialization check on each access.
     private let factor = Self.processFactor
     private var slots: [Stream] = []
     private var freeSlots: [Int] = []
-    /// Slot number + 1, or 0. The size is a power of two and at least twice the count.
+    /// Each entry is a slot number + 1, or 0 if empty. The size is a power of two and at least
+    /// twice the count.
     private var index: [UInt32] = .init(repeating: 0, count: 16)
     private var shift: UInt64 = 60
-    /// The stream that was added last, which the next frames are mostly about: three of the seven
-    /// searches that a call takes end here.
+    /// The most recently added stream, which most frames refer to. Three of a call's seven lookups
+    /// hit it.
     private var newest: (id: UInt32, slot: Int) = (0, 0)
 
-    /// Slots that exist, used or free; each is a valid argument of the subscript.
+    /// The indices of all slots, used or free. Each is valid for the subscript.
     var slotIndices: Range<Int> { slots.indices }
 
     subscript(slot: Int) -> Stream {
@@ -96,7 +99,7 @@ package struct StreamTable {
         Int(truncatingIfNeeded: (UInt64(id) &* factor) >> shift)
     }
 
-    /// The slot of an open stream.
+    /// Returns the slot of an open stream.
     func find(_ id: UInt32) -> Int? {
         if id == newest.id, id != 0 { return newest.slot }
         let mask = index.count - 1
@@ -109,7 +112,7 @@ package struct StreamTable {
         return nil
     }
 
-    /// Adds a stream that is not there yet; returns its slot.
+    /// Adds a new stream and returns its slot.
     mutating func insert(
         _ id: UInt32, sendWindow: SendWindow, receiveWindow: ReceiveWindow
     ) -> Int {
@@ -142,12 +145,13 @@ package struct StreamTable {
         for slot in slots.indices where slots[slot].id != 0 { link(slot) }
     }
 
-    /// Removes the stream in a slot and frees what it held. Slot numbers may lose their meaning.
+    /// Removes the stream in a slot and frees its buffers. This may invalidate all slot numbers.
     mutating func remove(_ slot: Int) {
         let mask = index.count - 1
         var hole = home(slots[slot].id)
         while index[hole] != UInt32(slot + 1) { hole = (hole + 1) & mask }
-        // Close the gap: move back every later entry of the run that may stand in the hole.
+        // Backward-shift deletion: move each later entry of the run into the hole if its probe
+        // sequence allows.
         var place = hole
         while true {
             place = (place + 1) & mask
@@ -163,13 +167,13 @@ package struct StreamTable {
         slots[slot].close()
         freeSlots.append(slot)
         count -= 1
-        // A connection that was busy once does not keep the memory for ever.
+        // Release the slots of a connection that was busy and is now idle.
         if count == 0, slots.count > Self.keptSlots { self = StreamTable() }
     }
 }
 
-/// The last streams that we reset. Frames which the peer sent before it heard of that are no error
-/// (RFC 9113 section 5.1); of older streams they are answered, not remembered.
+/// The streams that we reset most recently. Frames that the peer sent before it received the reset
+/// are ignored (RFC 9113 section 5.1). Frames on older closed streams are errors.
 struct RecentlyReset {
     static let capacity = 256
     private var ids: [UInt32] = []

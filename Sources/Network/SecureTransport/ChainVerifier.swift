@@ -7,13 +7,13 @@ import Certificates
 struct ChainVerifier: Sendable {
     let anchors: [ParsedCertificate]
     let revocations: RevocationList
-    /// What the other side's certificate must be valid for.
+    /// The extended key usage that the peer's certificate must allow.
     let purpose: CertificateFacts.Purpose
-    /// How messages name the CA file and the revocation list.
+    /// The names of the CA file and the revocation list, for error messages.
     let anchorSource: String
     let revocationSource: String
 
-    /// Bounds the paths, complete or partial, that one handshake examines.
+    /// The maximum number of complete or partial paths that one handshake examines.
     private static let maxCandidates = 100
 
     /// Returns a valid path from the leaf, which is the first of `presented`, to a trust anchor.
@@ -34,7 +34,7 @@ struct ChainVerifier: Sendable {
         return try search(from: leaf, through: presented.dropFirst(), now: now)
     }
 
-    /// Searches breadth first.
+    /// Searches breadth first for a valid path through the intermediates to a trust anchor.
     private func search(
         from leaf: ParsedCertificate, through intermediates: ArraySlice<ParsedCertificate>,
         now: Int64
@@ -88,7 +88,8 @@ struct ChainVerifier: Sendable {
         guard path.count - 1 <= anchor.pathLimit else {
             throw .invalid(anchor.facts, reason: "path length constraint exceeded")
         }
-        // Released versions ignore the usage of a root and of CAs listed along with their root.
+        // For compatibility with earlier releases, ignore the usage of a root, and of CAs listed
+        // along with their root.
         if try !checkLineage(of: anchor) { try checkPurpose(of: anchor) }
     }
 

@@ -2,7 +2,7 @@ import FileAccess
 import Glibc
 
 extension TLSFile {
-    /// A bundle of all authorities there are takes a quarter of it.
+    /// The maximum file size. A bundle of all public CAs takes a quarter of it.
     private static let maxByteCount = 1 << 20
 
     func read() throws(TLSFileError) -> [UInt8] {
@@ -11,26 +11,27 @@ extension TLSFile {
         } catch {
             guard error.isTooLarge else { throw unreadable(error.code) }
             throw TLSFileError(
-                cause: "\(title) is larger than 1 MiB", remedy: "name a file of certificates")
+                cause: "\(title) is larger than 1 MiB", remedy: "use a PEM certificate file")
         }
     }
 
-    /// A running program must not wait for a pipe or a device: it would serve nobody meanwhile.
+    /// Throws unless the path is a regular file or missing. Reloading from a pipe or device could
+    /// block a running server.
     func checkReloadable() throws(TLSFileError) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG else { return }
         throw TLSFileError(
-            cause: "\(title) is not a regular file", remedy: "put a file in its place")
+            cause: "\(title) is not a regular file", remedy: "replace it with one")
     }
 
     private func unreadable(_ code: Int32) -> TLSFileError {
         let remedy =
             switch code {
             case ENOENT: "check the path"
-            case EACCES: "let the user who runs this program read it"
-            default: "name a file in PEM"
+            case EACCES: "make it readable for the user that runs this program"
+            default: "use a PEM file"
             }
         return TLSFileError(
-            cause: "\(title) can't be read: \(String(cString: strerror(code)))", remedy: remedy)
+            cause: "cannot read \(title): \(String(cString: strerror(code)))", remedy: remedy)
     }
 }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What changes with a file: another one in its place, or another content.
+/// A file's identity, size and change time, for detecting that it was replaced or modified.
 package struct FileStamp: Equatable, Sendable {
     private var device: UInt64 = 0
     private var number: UInt64 = 0
@@ -10,10 +10,11 @@ package struct FileStamp: Equatable, Sendable {
 
     private init() {}
 
-    /// What a file that isn't there has.
+    /// The stamp of a missing file.
     package static let missing = FileStamp()
 
-    /// Of a missing file all are zero. Links are followed, as Kubernetes swaps them.
+    /// Reads a file's stamp, which is all zeros if it is missing. Symbolic links are followed,
+    /// because Kubernetes updates files by swapping links.
     package init(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return }

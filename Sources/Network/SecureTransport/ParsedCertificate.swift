@@ -10,7 +10,7 @@ final class ParsedCertificate: @unchecked Sendable {
     let facts: CertificateFacts
     private let handle: OpaquePointer
 
-    /// Nil if the certificate is malformed.
+    /// Returns nil if the certificate is malformed.
     init?(_ certificate: NIOSSLCertificate) {
         guard let der = try? certificate.toDERBytes(), let facts = try? CertificateFacts(der),
             let handle = martlet_certificate_parse(der, der.count)
@@ -22,25 +22,26 @@ final class ParsedCertificate: @unchecked Sendable {
 
     deinit { martlet_certificate_free(handle) }
 
-    /// Compares names and key identifiers; does not check the signature.
+    /// Returns whether the names and key identifiers match. It does not check the signature.
     func mayHaveIssued(_ other: ParsedCertificate) -> Bool {
         martlet_certificate_may_issue(handle, other.handle)
     }
 
-    /// Whether it may issue certificates as a trust anchor. As in Go, version 1 always may.
+    /// Whether the certificate may issue others as a trust anchor. As in Go, a version 1
+    /// certificate always may.
     var mayBeCA: Bool { martlet_certificate_may_be_ca(handle) }
 
-    /// The number of intermediate CAs allowed below it.
+    /// The number of intermediate CAs allowed below this certificate.
     var pathLimit: Int {
         let limit = martlet_certificate_path_limit(handle)
         return limit < 0 ? .max : limit
     }
 
-    /// Has BoringSSL validate a path from a leaf to a trust anchor.
+    /// Validates a path from a leaf to a trust anchor with BoringSSL.
     static func validate(
         _ path: [ParsedCertificate], for purpose: CertificateFacts.Purpose, now: Int64
     ) throws(CertificateObjection) {
-        precondition(path.count >= 2, "a path has a leaf and an anchor")
+        precondition(path.count >= 2, "a path needs a leaf and an anchor")
         let handles: [OpaquePointer?] = path.map { $0.handle }
         var failed = 0
         let reason = withExtendedLifetime(path) {

@@ -1,19 +1,21 @@
-// SecureTransport: TLS for both sides of a connection, by BoringSSL (swift-nio-ssl).
+// SecureTransport: client and server TLS, using BoringSSL (swift-nio-ssl).
 //
-// `TLSSource` holds what one side shows and demands, and reads its files anew when they change.
-// `TLSServerGate` and `addTLSClient` put TLS into a channel; handlers behind it don't notice.
+// `TLSSource` holds one side's certificate and trust settings, and reloads its files when they
+// change. `TLSServerGate` and `addTLSClient` add TLS to a channel, transparently to later handlers.
 //
-// Promises. A connection is known to be good before a byte of it gets through. What is turned down is
-// explained: which certificate, which name, which date. Connections that are there stay when files change,
-// and files that can't be used change nothing. No message has a byte of a key.
+// Guarantees:
+// - No application data passes before the peer is verified.
+// - A rejection names the certificate, and the name or date at fault.
+// - Existing connections stay open when files change, and unusable files change nothing.
+// - No message contains any part of a private key.
 
 import Certificates
 import NIOSSL
 
-/// A file, and the setting that names it.
+/// The path of a TLS file, and the setting that specifies it.
 package struct TLSFile: Sendable, Equatable {
     package var path: String
-    /// As messages call it: `--cert-file`.
+    /// The setting's name in messages, such as `--cert-file`.
     package var setting: String
 
     package init(_ path: String, setting: String) {
@@ -21,11 +23,11 @@ package struct TLSFile: Sendable, Equatable {
         self.setting = setting
     }
 
-    /// For messages.
+    /// The setting and the path, for messages.
     package var title: String { "\(setting) \(path)" }
 }
 
-/// A version of TLS that is spoken here; older ones are broken.
+/// The supported TLS versions. Older ones are insecure.
 package enum TLSProtocolVersion: String, Sendable, CaseIterable {
     case tls12 = "TLS1.2"
     case tls13 = "TLS1.3"
@@ -38,36 +40,35 @@ package enum TLSProtocolVersion: String, Sendable, CaseIterable {
     }
 }
 
-/// What one side of a connection shows and demands.
+/// One side's TLS settings: its own certificate and its requirements for the peer.
 package struct TLSOptions: Sendable, Equatable {
-    /// What this side shows.
+    /// The certificate that this side presents.
     package enum Identity: Sendable, Equatable {
-        /// Nothing; only whoever connects can do without.
+        /// No certificate, which is allowed only for a client.
         case none
         case files(certificate: TLSFile, key: TLSFile)
-        /// Made anew by each process.
+        /// A self-signed certificate that each process generates.
         case selfSigned(hosts: [String], validityDays: Int)
     }
 
     package var identity = Identity.none
-    /// Whose certificates are trusted; the system's authorities if nil.
+    /// The file of trusted CAs; nil for the system's CAs.
     package var authorities: TLSFile?
-    /// Certificates that were taken back.
+    /// The certificate revocation list.
     package var revocations: TLSFile?
-    /// Whether the other side has to show a certificate that is in order. Whoever connects should always
-    /// ask for it.
+    /// Whether the peer must present a valid certificate. A client should always require one.
     package var verifiesPeer = true
-    /// Common names of which the other side's certificate needs one; all if empty.
+    /// The allowlist for the common name of the peer's certificate; empty to allow all.
     package var allowedCommonNames: [String] = []
-    /// Hosts for one of which it has to speak; all if empty.
+    /// The hosts of which the peer's certificate must cover one; empty to allow all.
     package var allowedHosts: [String] = []
     /// The setting that lists the allowed names.
     package var allowedSetting = ""
     package var lowestVersion = TLSProtocolVersion.tls12
     package var highestVersion = TLSProtocolVersion.tls13
-    /// For TLS 1.2; BoringSSL's choice if empty.
+    /// The TLS 1.2 cipher suites; empty for BoringSSL's defaults.
     package var cipherSuites: [CipherSuite] = []
-    /// What is spoken within, the best first (ALPN).
+    /// The application protocols (ALPN), in order of preference.
     package var protocols: [String] = []
 
     package init() {}
@@ -79,12 +80,12 @@ package struct TLSOptions: Sendable, Equatable {
     }
 }
 
-/// A cipher of TLS 1.2, under the name that Go and etcd know it by.
+/// A TLS 1.2 cipher suite, under the name that Go and etcd use.
 package struct CipherSuite: Sendable, Equatable {
     package let name: String
     let cipher: NIOTLSCipher
 
-    /// Nil if it isn't known here.
+    /// Returns nil if the name is unknown.
     package init?(_ name: String) {
         guard let suite = Self.all.first(where: { $0.name == name.uppercased() }) else {
             return nil
@@ -97,12 +98,12 @@ package struct CipherSuite: Sendable, Equatable {
         self.cipher = cipher
     }
 
-    /// What TLS 1.3 has; there is no choice among them.
+    /// The TLS 1.3 suites, which cannot be configured.
     package static let namesOfTLS13 = [
         "TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256",
     ]
 
-    /// Suites that Go knows and classifies as insecure. They are never negotiated here.
+    /// Suites that Go supports but classifies as insecure. They are never negotiated here.
     package static let insecureNames = [
         "TLS_RSA_WITH_RC4_128_SHA", "TLS_ECDHE_RSA_WITH_RC4_128_SHA",
         "TLS_ECDHE_ECDSA_WITH_RC4_128_SHA", "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
@@ -141,7 +142,7 @@ package struct CipherSuite: Sendable, Equatable {
     ]
 }
 
-/// What is wrong with the files of a side.
+/// An error in a certificate, key, CA or CRL file, with its remedy.
 package struct TLSFileError: Error, Equatable, Sendable, CustomStringConvertible {
     package var cause: String
     package var remedy: String

@@ -12,7 +12,8 @@ enum SystemTrust {
     private static let hashedDirectory = "/etc/ssl/certs"
     private static let cache = Mutex<(stamps: [FileStamp], anchors: [ParsedCertificate])>(([], []))
 
-    /// Parses the files again only if one has changed: health checks call this on every run.
+    /// Returns the trusted CAs. The files are parsed again only after a change, because health
+    /// checks call this on every run.
     static func anchors() -> [ParsedCertificate] {
         let paths = paths()
         let stamps = paths.map { FileStamp($0) }
@@ -41,8 +42,8 @@ enum SystemTrust {
         }
         var paths = [bundles.first { FileStamp($0) != .missing }, variable("SSL_CERT_FILE")]
             .compactMap(\.self)
-        // Only the links that `openssl rehash` makes, such as 1a2b3c4d.0: servers keep their own
-        // certificates in this directory too.
+        // Use only the links that `openssl rehash` creates, such as 1a2b3c4d.0, because servers
+        // keep their own certificates in this directory too.
         paths += files(in: hashedDirectory).filter { path in
             let parts = path.dropFirst(hashedDirectory.count + 1).split(separator: ".")
             return parts.count == 2 && parts[0].count == 8 && parts[0].allSatisfy(\.isHexDigit)

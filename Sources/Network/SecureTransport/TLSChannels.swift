@@ -2,11 +2,11 @@ import Certificates
 import NIOCore
 import NIOSSL
 
-/// Speaks TLS on a connection that this side opens. To be called before the other handlers are added.
+/// Adds TLS to an outbound connection. Call it before adding the other handlers.
 ///
 /// - Parameters:
-///   - host: the host's name, or its address, for which its certificate has to speak.
-///   - outcome: hears the server's certificate, and what failed.
+///   - host: The host name or address that the server's certificate must cover.
+///   - outcome: Called with the server's certificate, or with a failure.
 package func addTLSClient(
     _ material: TLSMaterial, host: String, to channel: any Channel, limit: TimeAmount,
     outcome: @escaping (Result<CertificateFacts?, TLSFailure>) -> Void
@@ -18,32 +18,33 @@ package func addTLSClient(
     try pipeline.addHandler(handshake)
 }
 
-/// Decides by a connection's first bytes whether it speaks TLS, and sees to it that it does if it has to.
-/// Put it first into the pipeline; it replaces itself.
+/// Detects from an inbound connection's first bytes whether it uses TLS, and rejects plaintext
+/// unless that is allowed. Add it first in the pipeline; it replaces itself.
 package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// What is told of a connection.
+    /// An event that the gate reports about its connection.
     package enum Event {
-        /// It speaks TLS, of which nothing gets past the pipeline's handlers.
+        /// The client started a TLS handshake, so I/O must no longer bypass the pipeline.
         case began
-        /// With the other side's certificate, if one was demanded.
+        /// The handshake succeeded, with the client's certificate if one was required.
         case secure(CertificateFacts?)
         case failed(TLSFailure)
     }
 
-    /// Judges a certificate that is in order otherwise, from this address; may take its time.
+    /// A final, possibly asynchronous check of an otherwise valid certificate and its client's
+    /// address.
     package typealias Approval = (
         CertificateFacts, SocketAddress?, _ judged: @escaping (CertificateObjection?) -> Void
     ) -> Void
 
-    /// A handshake begins with a record of this kind, and the version's first byte.
+    /// The first bytes of a handshake: the record type and the major version.
     private static let recordStart: [UInt8] = [0x16, 0x03]
     private static let plainRefusal = """
         HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\n\
-        this address speaks TLS only: write https:// in front of it\n
+        this address accepts only TLS; use https://\n
         """
 
     private let source: TLSSource
@@ -54,7 +55,7 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
     private var received = ByteBuffer()
     private var isDecided = false
 
-    /// - Parameter admitsPlain: whether connections without TLS are served as well.
+    /// - Parameter admitsPlain: Whether plaintext connections are served too.
     package init(
         _ source: TLSSource, admitsPlain: Bool, handshakeLimit: TimeAmount,
         approval: Approval? = nil,
@@ -71,8 +72,9 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
         var bytes = unwrapInboundIn(data)
         received.writeBuffer(&bytes)
         guard !isDecided else { return }
-        // The third byte, a small one in every version, tells a handshake from a frame between members
-        // whose length begins alike: that would have 65,536 bytes, and none begins a connection.
+        // The third byte, the minor version, distinguishes a handshake from a peer frame whose
+        // length starts with the same two bytes. Such a frame would have at least 65,536 bytes, and
+        // no connection begins with one.
         let start = received.readableBytesView.prefix(3)
         if !start.starts(with: Self.recordStart.prefix(start.count)) {
             speakPlain(context)
@@ -109,8 +111,8 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
     private func speakPlain(_ context: ChannelHandlerContext) {
         isDecided = true
         guard !admitsPlain else { return leave(context) }
-        tell(.failed(TLSFailure("it doesn't speak TLS, and has to")))
-        // Whoever speaks HTTP/1.1 can read an answer.
+        tell(.failed(TLSFailure("the client uses plaintext, but TLS is required")))
+        // Explain the rejection to an HTTP/1.1 client, which can read a plaintext response.
         let isHTTP = received.readableBytesView.prefix(4).allSatisfy {
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) || $0 == UInt8(ascii: " ")
         }

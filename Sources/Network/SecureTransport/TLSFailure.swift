@@ -1,54 +1,59 @@
 import Certificates
 import NIOSSL
 
-/// Why no secure connection came about, in words.
+/// A readable description of why a TLS handshake failed.
 package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String
 
     package init(_ description: String) { self.description = description }
 
-    /// What BoringSSL calls its errors, and what they mean to people. The first that fits counts.
+    /// BoringSSL's error names and their explanations. The first match wins.
     private static let meanings: [(name: String, text: String)] = [
-        ("PEER_DID_NOT_RETURN_A_CERTIFICATE", "the other side shows no certificate, and has to"),
-        ("ALERT_CERTIFICATE_REQUIRED", "the other side demands a certificate"),
-        ("ALERT_CERTIFICATE_EXPIRED", "to the other side this side's certificate has expired"),
-        ("ALERT_CERTIFICATE_REVOKED", "to the other side this side's certificate was revoked"),
+        (
+            "PEER_DID_NOT_RETURN_A_CERTIFICATE",
+            "the other side presented no certificate, but one is required"
+        ),
+        ("ALERT_CERTIFICATE_REQUIRED", "the other side requires a certificate"),
+        ("ALERT_CERTIFICATE_EXPIRED", "the other side rejected this side's certificate as expired"),
+        ("ALERT_CERTIFICATE_REVOKED", "the other side rejected this side's certificate as revoked"),
         (
             "ALERT_UNKNOWN_CA",
-            "the other side doesn't trust the authority that issued this side's certificate"
+            "the other side does not trust the CA that issued this side's certificate"
         ),
-        ("ALERT_BAD_CERTIFICATE", "the other side turned down this side's certificate"),
-        ("ALERT_CERTIFICATE_UNKNOWN", "the other side turned down this side's certificate"),
-        ("ALERT_UNSUPPORTED_CERTIFICATE", "the other side turned down this side's certificate"),
-        ("ALERT_ACCESS_DENIED", "the other side turned down this side's certificate"),
+        ("ALERT_BAD_CERTIFICATE", "the other side rejected this side's certificate"),
+        ("ALERT_CERTIFICATE_UNKNOWN", "the other side rejected this side's certificate"),
+        ("ALERT_UNSUPPORTED_CERTIFICATE", "the other side rejected this side's certificate"),
+        ("ALERT_ACCESS_DENIED", "the other side rejected this side's certificate"),
         (
             "ALERT_HANDSHAKE_FAILURE",
-            "the other side finds no cipher that both know, or no certificate"
+            "the other side found no common cipher suite, or no certificate"
         ),
-        ("ALERT_PROTOCOL_VERSION", "the other side speaks no version of TLS that this one may"),
-        ("UNSUPPORTED_PROTOCOL", "the other side speaks no version of TLS that this one may"),
+        ("ALERT_PROTOCOL_VERSION", "the two sides have no TLS version in common"),
+        ("UNSUPPORTED_PROTOCOL", "the two sides have no TLS version in common"),
         (
             "KEY_USAGE_BIT_INCORRECT",
             "the key usage of a certificate lacks digitalSignature; reissue it with that usage"
         ),
-        ("NO_SHARED_CIPHER", "both sides know no cipher in common"),
-        ("WRONG_VERSION_NUMBER", "the other side doesn't speak TLS"),
-        ("HTTP_REQUEST", "the other side doesn't speak TLS"),
-        ("EOF during", "the other side ended the connection before it was secure"),
+        ("NO_SHARED_CIPHER", "the two sides have no cipher suite in common"),
+        ("WRONG_VERSION_NUMBER", "the other side does not use TLS"),
+        ("HTTP_REQUEST", "the other side does not use TLS"),
+        ("EOF during", "the other side closed the connection during the TLS handshake"),
     ]
 
-    /// An error of NIOSSL's as a part of a sentence.
+    /// Returns a readable phrase for a NIOSSL error.
     static func text(of error: any Error) -> String {
         if let failure = error as? TLSFailure { return failure.description }
         let text = "\(error)"
         if let known = meanings.first(where: { text.contains($0.name) }) { return known.text }
-        // `error:10000065:SSL routines:OPENSSL_internal:ATTEMPT_TO_REUSE_SESSION at …`
+        // Extract the reason from `error:10000065:SSL
+        // routines:OPENSSL_internal:ATTEMPT_TO_REUSE_SESSION at …`.
         guard let mark = text.firstRange(of: "OPENSSL_internal:") else { return text }
         return text[mark.upperBound...].prefix { $0 == "_" || $0.isLetter || $0.isNumber }
             .replacing("_", with: " ").lowercased()
     }
 
-    /// Whether the other side rejected this side's certificate with an alert that gives no reason.
+    /// Returns whether the peer rejected this side's certificate with an alert that gives no
+    /// reason.
     static func isUnexplainedRejection(_ error: any Error) -> Bool {
         let text = "\(error)"
         return text.contains("ALERT_CERTIFICATE_UNKNOWN") || text.contains("ALERT_BAD_CERTIFICATE")

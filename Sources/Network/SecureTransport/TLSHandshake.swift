@@ -4,17 +4,18 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 
-/// Stands behind TLS until it is known who the other side is: what isn't in order ends here, and why.
+/// Follows the TLS handler in the pipeline until the peer is verified. It closes a connection that
+/// fails verification and reports the reason.
 ///
-/// Whoever connects learns from the first answer only whether its own certificate was liked (TLS 1.3), so
-/// there it stays until then.
+/// In TLS 1.3, a client learns only from the first response whether its own certificate was
+/// accepted, so on a client the handler stays until then.
 final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
     private enum State {
         case undecided
-        /// What comes meanwhile waits.
+        /// The approval is pending, and received bytes are buffered.
         case awaitsApproval
         case secure
         case failed
@@ -33,13 +34,14 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
     private var state = State.undecided
     private var timer: Scheduled<Void>?
     private var waiting = ByteBuffer()
-    /// Whoever isn't approved yet says little.
+    /// The most bytes that a peer may send before it is approved.
     private static let maxWaitingBytes = 64 << 10
 
     /// - Parameters:
-    ///   - host: whom the other side's certificate should speak for.
-    ///   - limit: how long it may take.
-    ///   - outcome: hears the other side's verified certificate, and what failed, then or later.
+    ///   - host: The host that the peer's certificate must cover.
+    ///   - limit: The handshake timeout.
+    ///   - outcome: Called with the peer's verified certificate, or with a failure. On a client, a
+    ///     failure can follow a success.
     init(
         _ material: TLSMaterial, isServer: Bool, host: String?,
         limit: TimeAmount, approval: TLSServerGate.Approval?,
@@ -73,7 +75,8 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         return handler
     }
 
-    /// Runs within the handshake, so nothing is sent to a server that is rejected.
+    /// Verifies the peer's chain. It runs within the handshake, so nothing is sent to a rejected
+    /// server.
     private func verify(_ chain: [NIOSSLCertificate]) -> Bool {
         guard material.options.verifiesPeer else { return true }
         let now = TLSMaterial.now
@@ -97,7 +100,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         timer = context.eventLoop.scheduleTask(in: limit) {
             let (handshake, context) = guarded.value
             guard [.undecided, .awaitsApproval].contains(handshake.state) else { return }
-            handshake.fail("the other side was silent during the handshake", context)
+            handshake.fail("the TLS handshake timed out", context)
         }
     }
 
@@ -126,7 +129,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         let guarded = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         approval(facts, context.remoteAddress) { objection in
             let (handshake, context) = guarded.value
-            // The other side may have left, or the time may be up.
+            // The peer may have disconnected, or the handshake may have timed out.
             guard handshake.state == .awaitsApproval else { return }
             if let objection { return handshake.fail("\(objection)", context) }
             handshake.accept(facts)
@@ -165,14 +168,14 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
             var bytes = unwrapInboundIn(data)
             waiting.writeBuffer(&bytes)
             if waiting.readableBytes > Self.maxWaitingBytes {
-                fail("it says too much before it is known who it is", context)
+                fail("the client sent too much data before its certificate was approved", context)
             }
         case .undecided, .failed: return
         }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // An end without a farewell is an end like any other: what is spoken within knows where it ends.
+        // Ignore a missing close_notify, because the application protocol has its own framing.
         if state == .secure, case NIOSSLError.uncleanShutdown = error { return }
         guard state != .failed else { return }
         var text = TLSFailure.text(of: error)
@@ -180,7 +183,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
             text = "\(objection)"
         } else if TLSFailure.isUnexplainedRejection(error), let own = material.certificate {
             text =
-                "the other side doesn't trust this side's certificate"
+                "the other side does not trust this side's certificate"
                 + (material.ownObjection.map { ": \($0)" }
                     ?? " \(own.title), issued by \"\(own.issuer.text)\"; its log has the reason")
         }

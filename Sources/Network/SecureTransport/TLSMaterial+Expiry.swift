@@ -1,16 +1,17 @@
 import Certificates
 
 extension TLSMaterial {
-    /// The first to expire of the certificates that this side presents. Nil for an automatic
-    /// certificate, which renews itself.
+    /// The certificate in this side's chain that expires first. Nil for a self-signed `--auto-tls`
+    /// certificate, which is renewed automatically.
     package var firstExpiringInChain: CertificateFacts? {
         guard case .files = options.identity else { return nil }
         return (chain.prefix(1) + Self.withoutSuperseded(chain.dropFirst()))
             .min { $0.notAfter < $1.notAfter }
     }
 
-    /// The next to expire in the CA file. Bundles often keep retired CAs, so an expired one is
-    /// reported only if this side's own chain names it or no other is left.
+    /// The certificate in the CA file that expires next. Bundles often keep retired CAs, so an
+    /// expired one is reported only if it issued a certificate in this side's chain or no other is
+    /// left.
     package var firstExpiringCA: CertificateFacts? {
         let all = Self.withoutSuperseded(authorities).sorted { $0.notAfter < $1.notAfter }
         let now = Self.now

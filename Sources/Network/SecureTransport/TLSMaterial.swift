@@ -4,7 +4,7 @@ import Glibc
 import NIOSSL
 import Synchronization
 
-/// One reading of a side's files, with the context that connections are made from.
+/// One loaded version of a side's TLS files, with the context from which connections are created.
 package struct TLSMaterial: Sendable {
     private(set) var context: NIOSSLContext
     let options: TLSOptions
@@ -16,10 +16,10 @@ package struct TLSMaterial: Sendable {
     private let verifier: ChainVerifier
     private var sessions = SessionValidity()
 
-    /// The certificate that this side shows.
+    /// The leaf certificate that this side presents.
     package var certificate: CertificateFacts? { chain.first }
 
-    /// What the files hold. Each part can be replaced without the others.
+    /// The parsed content of the files. Each part can be reloaded independently.
     private struct Contents: Sendable {
         var identity: LoadedIdentity?
         var trusted: [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)]
@@ -41,7 +41,7 @@ package struct TLSMaterial: Sendable {
         .x25519_MLKEM768, .x25519, .secp256r1, .secp384r1, .secp521r1,
     ]
 
-    /// - Parameter isServer: whether this side is connected to.
+    /// - Parameter isServer: Whether this side accepts connections.
     init(_ options: TLSOptions, isServer: Bool) throws(TLSFileError) {
         let contents = Contents(
             identity: try LoadedIdentity.load(options.identity),
@@ -49,8 +49,8 @@ package struct TLSMaterial: Sendable {
         try self.init(contents, options, isServer: isServer)
     }
 
-    /// Reads the files again. The key pair, the CA file and the CRL each keep their previous content
-    /// if they are unusable, so that a half-finished renewal cannot delay a revocation.
+    /// Reads the files again. The key pair, the CA file and the CRL each keep their previous
+    /// content if they are unusable, so that a half-finished renewal cannot delay a revocation.
     func reloaded(isServer: Bool) -> (material: TLSMaterial, errors: [TLSFileError]) {
         var errors: [TLSFileError] = []
         var next = contents
@@ -89,7 +89,7 @@ package struct TLSMaterial: Sendable {
                 ? SystemTrust.anchors() : trusted.map(\.parsed),
             revocations: contents.revocations,
             purpose: isServer ? .clientAuth : .serverAuth,
-            anchorSource: options.authorities?.title ?? "the system's list",
+            anchorSource: options.authorities?.title ?? "the system's CA list",
             revocationSource: options.revocations?.path ?? "")
 
         var configuration = TLSConfiguration.makeClientConfiguration()
@@ -116,15 +116,15 @@ package struct TLSMaterial: Sendable {
             guard case .files(let file, let key) = options.identity,
                 let certificate = identity?.facts.first
             else {
-                preconditionFailure("a key that was just made fits")
+                preconditionFailure("a freshly generated key must match its certificate")
             }
             throw TLSFileError(
-                cause: "the key in \(key.title) doesn't belong to the certificate "
+                cause: "the key in \(key.title) does not match the certificate "
                     + "\(certificate.title) in \(file.path)",
-                remedy: "name the two files that were made together")
+                remedy: "use the key with which the certificate was issued")
         } catch {
             throw TLSFileError(
-                cause: "TLS can't use these files: \(TLSFailure.text(of: error))",
+                cause: "cannot use the TLS files: \(TLSFailure.text(of: error))",
                 remedy: "check "
                     + options.files.map(\.setting).joined(separator: ", "))
         }
@@ -144,20 +144,20 @@ package struct TLSMaterial: Sendable {
             return try RevocationList(bytes)
         } catch {
             throw TLSFileError(
-                cause: "\(file.title) is no revocation list: \(error.reason)",
-                remedy: "make it with `openssl ca -gencrl`")
+                cause: "\(file.title) is not a revocation list: \(error.reason)",
+                remedy: "create it with `openssl ca -gencrl`")
         }
     }
 
-    /// The certificates of a file, at least one.
+    /// Parses the certificates in a PEM file, which must contain at least one.
     static func certificates(
         _ bytes: [UInt8], of file: TLSFile
     ) throws(TLSFileError) -> [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)] {
         let content = PEMFile(bytes)
         guard content.damaged.isEmpty else {
             throw TLSFileError(
-                cause: "\(file.title) has a damaged block \"\(content.damaged[0])\"",
-                remedy: "copy the file anew")
+                cause: "\(file.title) has a malformed PEM block \"\(content.damaged[0])\"",
+                remedy: "copy the file again")
         }
         var certificates: [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)] = []
         for block in content.blocks
@@ -167,19 +167,19 @@ package struct TLSMaterial: Sendable {
                 let parsed = ParsedCertificate(certificate)
             else {
                 throw TLSFileError(
-                    cause: "certificate \(certificates.count + 1) in \(file.title) is damaged",
-                    remedy: "copy the file anew")
+                    cause: "certificate \(certificates.count + 1) in \(file.title) is malformed",
+                    remedy: "copy the file again")
             }
             certificates.append((certificate, parsed))
         }
         guard certificates.isEmpty else { return certificates }
         let found = content.blocks.map { "\"\($0.label)\"" }.joined(separator: ", ")
         throw TLSFileError(
-            cause: "\(file.title) has no certificate" + (found.isEmpty ? "" : ", but \(found)"),
-            remedy: "name a file in PEM, which has BEGIN CERTIFICATE in it")
+            cause: "\(file.title) has no certificate" + (found.isEmpty ? "" : ", only \(found)"),
+            remedy: "use a PEM file that contains BEGIN CERTIFICATE")
     }
 
-    /// Verifies the other side's chain during a full handshake, and returns its leaf.
+    /// Verifies the peer's chain during a full handshake, and returns its leaf.
     func verify(
         _ presented: [NIOSSLCertificate], now: Int64
     ) throws(CertificateObjection) -> CertificateFacts {
@@ -191,8 +191,8 @@ package struct TLSMaterial: Sendable {
         return path[0].facts
     }
 
-    /// A resumed session skips chain verification. Once a CA that was relied on has expired, a new
-    /// context with new ticket keys forces full handshakes.
+    /// Replaces the context once a CA that a session relied on has expired. A resumed session skips
+    /// chain verification, and the new ticket keys force full handshakes.
     mutating func discardExpiredSessions(now: Int64) {
         guard sessions.notAfter.withLock({ now > $0 }),
             let fresh = try? NIOSSLContext(configuration: context.configuration)
@@ -200,9 +200,10 @@ package struct TLSMaterial: Sendable {
         (context, sessions) = (fresh, SessionValidity())
     }
 
-    /// What is wrong with the other side's certificate, though TLS has accepted it.
+    /// Checks the dates and the allowlists for a peer certificate that TLS has accepted. Returns
+    /// the reason to reject it, if any.
     func objection(to facts: CertificateFacts, now: Int64) -> CertificateObjection? {
-        // A session that is taken up again isn't verified anew.
+        // Check the dates here too, because a resumed session skips chain verification.
         if let objection = CertificateObjection.dates(of: facts, now: now) { return objection }
         let names = options.allowedCommonNames
         if !names.isEmpty, !names.contains(where: { $0 == facts.subject.commonName }) {
@@ -215,16 +216,17 @@ package struct TLSMaterial: Sendable {
         return nil
     }
 
-    /// Why nobody will accept this side's certificate today.
+    /// The reason why peers will reject this side's certificate: it has expired or is not yet
+    /// valid.
     package var ownObjection: CertificateObjection? {
         certificate.flatMap { CertificateObjection.dates(of: $0, now: Self.now) }
     }
 
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     static var now: Int64 { Int64(time(nil)) }
 }
 
-/// A certificate with those that vouch for it, and its key.
+/// A certificate chain and its private key.
 private struct LoadedIdentity: Sendable {
     var chain: [NIOSSLCertificate]
     var facts: [CertificateFacts]
@@ -242,7 +244,7 @@ private struct LoadedIdentity: Sendable {
             do {
                 return try make(hosts, validityDays)
             } catch {
-                preconditionFailure("BoringSSL takes what this program has made: \(error)")
+                preconditionFailure("BoringSSL rejected the generated certificate: \(error)")
             }
         }
     }
@@ -253,7 +255,7 @@ private struct LoadedIdentity: Sendable {
         let certificate = SelfSignedCertificate(
             commonName: "martlet", hosts: hosts,
             serial: (0..<16).map { _ in UInt8.random(in: 0...255, using: &generator) },
-            // Clocks differ a little.
+            // Backdate the certificate by an hour to allow for clock skew.
             notBefore: now - 3_600, notAfter: now + Int64(validityDays) * 86_400)
         let (bytes, key) = try certificate.generate()
         return LoadedIdentity(
@@ -267,7 +269,7 @@ private struct LoadedIdentity: Sendable {
         if blocks.contains(where: { $0.label == "ENCRYPTED PRIVATE KEY" }) {
             throw TLSFileError(
                 cause: "the key in \(file.title) is encrypted",
-                remedy: "write it without a passphrase: openssl pkey -in FILE -out NEWFILE")
+                remedy: "remove its passphrase: openssl pkey -in FILE -out NEWFILE")
         }
         guard
             let block = blocks.first(where: {
@@ -276,15 +278,15 @@ private struct LoadedIdentity: Sendable {
         else {
             throw TLSFileError(
                 cause: "\(file.title) has no private key",
-                remedy: "name the file that has BEGIN PRIVATE KEY in it")
+                remedy: "use a PEM file that contains BEGIN PRIVATE KEY")
         }
         do {
             // As in Go, the content decides between PKCS #1, PKCS #8 and SEC 1, not the label.
             return try NIOSSLPrivateKey(bytes: block.bytes, format: .der)
         } catch {
             throw TLSFileError(
-                cause: "the key in \(file.title) can't be read",
-                remedy: "use a key for RSA, ECDSA or Ed25519")
+                cause: "cannot parse the key in \(file.title)",
+                remedy: "use an RSA, ECDSA or Ed25519 key")
         }
     }
 }

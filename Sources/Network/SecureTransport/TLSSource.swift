@@ -1,31 +1,31 @@
 import Certificates
 import NIOSSL
 
-/// Gives each new connection the newest state of a side's files.
+/// Supplies each new connection with the current version of a side's TLS files.
 ///
-/// The files are checked for changes on each connection. An unusable file, such as a certificate whose
-/// key has not arrived yet, keeps its previous content. Confined to one event loop or actor.
+/// The files are checked for changes on each connection. An unusable file, such as a certificate
+/// whose key has not arrived yet, keeps its previous content. Confined to one event loop or actor.
 package final class TLSSource {
-    /// What came of files that changed.
+    /// The result of reloading changed files.
     package enum Change {
         case reloaded(TLSMaterial)
         /// This file keeps its previous content; changes to the others apply.
         case unusable(TLSFileError)
     }
 
-    /// A certificate that this process made is made anew this long before its end.
+    /// A self-signed certificate is regenerated this long before it expires.
     private static let renewalSeconds: Int64 = 86_400
 
     private let isServer: Bool
     private let options: TLSOptions
     private var stamps: [FileStamp]
     private var material: TLSMaterial
-    /// Hears of files that changed.
+    /// Called after changed files were reloaded.
     package var changed: (Change) -> Void = { _ in }
 
-    /// Reads the files.
+    /// Loads the files.
     ///
-    /// - Parameter isServer: whether this side is connected to.
+    /// - Parameter isServer: Whether this side accepts connections.
     package init(_ options: TLSOptions, isServer: Bool) throws(TLSFileError) {
         self.options = options
         self.isServer = isServer
@@ -33,7 +33,7 @@ package final class TLSSource {
         material = try TLSMaterial(options, isServer: isServer)
     }
 
-    /// The state for a new connection.
+    /// The material for a new connection, reloaded first if the files have changed.
     package var current: TLSMaterial {
         material.discardExpiredSessions(now: TLSMaterial.now)
         let newStamps = options.files.map { FileStamp($0.path) }

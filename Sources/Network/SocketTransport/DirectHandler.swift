@@ -1,14 +1,16 @@
 import NIOCore
 
-/// The only handler of a channel, which gives it what it reads past the pipeline.
+/// A channel's only handler, to which the channel passes received bytes directly, bypassing the
+/// pipeline.
 ///
-/// A request that comes alone, with its answer written past it as well, takes 11,420 instructions
-/// instead of 13,670 (a serializable range). The handler stays in it for all other events.
+/// With the response written directly too, a single serializable range takes 11,420 instructions
+/// instead of 13,670. The handler stays in the pipeline for all other events.
 package protocol DirectHandler: AnyObject {
-    /// Takes what one look at the socket brought.
+    /// Processes the bytes of one socket read.
     func received(_ bytes: ByteBuffer)
-    /// Follows `received` once nobody else wants the bytes.
+    /// Ends the read batch. It follows each `received`, unless that closed the channel.
     func readEnded()
-    /// Whether the channel reads on. If not, the handler asks for more through the pipeline later.
+    /// Returns whether the channel should keep reading. If not, the handler later requests a read
+    /// through the pipeline.
     func asksForBytes() -> Bool
 }

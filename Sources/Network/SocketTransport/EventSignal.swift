@@ -2,7 +2,8 @@ import CEpoll
 import Glibc
 import NIOCore
 
-/// An event counter (`man 2 eventfd`) that the kernel or another thread raises, heard on a loop.
+/// Runs a callback on a loop when the kernel or another thread signals an eventfd (`man 2
+/// eventfd`).
 ///
 /// `@unchecked Sendable`: used on its loop only.
 package final class EventSignal: EventSource, @unchecked Sendable {
@@ -11,11 +12,11 @@ package final class EventSignal: EventSource, @unchecked Sendable {
     private let raised: () -> Void
     private var isClosed = false
 
-    /// Takes over a non-blocking event counter; to be called on the loop.
+    /// Takes ownership of a non-blocking eventfd. Call it on the loop.
     ///
-    /// - Parameter raised: is called on the loop each time the counter was raised, once for all that
-    ///   came together.
-    /// - Throws: `IOError` if the kernel refuses; the descriptor is still the caller's then.
+    /// - Parameter raised: Called on the loop after the eventfd was signalled. Several signals may
+    ///   be coalesced into one call.
+    /// - Throws: `IOError` if the descriptor cannot be registered. The caller then still owns it.
     package init(descriptor: Int32, loop: SocketLoop, raised: @escaping () -> Void) throws {
         loop.preconditionInEventLoop()
         self.descriptor = descriptor
@@ -30,7 +31,7 @@ package final class EventSignal: EventSource, @unchecked Sendable {
         raised()
     }
 
-    /// Lets go of the counter.
+    /// Unregisters and closes the eventfd.
     package func close() {
         guard !isClosed else { return }
         isClosed = true

@@ -1,47 +1,49 @@
 import NIOCore
 
-/// Says how long a loop with nothing to do looks on for events before it sleeps.
+/// Decides how long an idle loop busy-polls for events before it sleeps.
 ///
-/// Who sleeps has to be woken, and a processor that halted meanwhile takes tens of microseconds for
-/// that on a virtual machine. A put waits a dozen times in three members, mostly not much longer than
-/// that. So while work is frequent the loop looks again and again, and gives way to whoever is ready
-/// in between (`sched_yield`); at rest, when heartbeats are all there is, it sleeps at once.
+/// Waking a sleeping thread takes tens of microseconds on a virtual machine whose processor has
+/// halted. A put involves a dozen waits across three members, most not much longer than that. While
+/// work is frequent, the loop therefore polls, and yields to other threads in between
+/// (`sched_yield`). When there are only heartbeats, it sleeps immediately.
 ///
-/// Giving way costs a thread its turn. Where others compute without a pause it sleeps, too: who is
-/// woken goes before them, or to another processor.
+/// Yielding costs the thread its time slice. If other threads are CPU-bound, the loop therefore
+/// sleeps too, because the scheduler prefers a woken thread or moves it to another processor.
 package struct IdlePolling {
-    /// Longer than most waits of frequent work.
+    /// The default polling time, which exceeds most waits under frequent work.
     package static let usualLimit = TimeAmount.microseconds(100)
-    /// A thread that looked for longer would hardly sleep at all.
+    /// The maximum polling time. A thread that polled longer would hardly ever sleep.
     package static let largestLimit = rest
 
     private let limit: TimeAmount
-    /// Waits without a look before the next that has one.
+    /// The number of waits that sleep immediately before polling resumes.
     private var sleepsAhead = Self.sleepsAfterRest
 
-    /// A longer wait is rest: a look in vain costs a hundredth of it at most.
+    /// A wait of this length means that the loop is idle. A futile poll costs at most a hundredth
+    /// of it.
     private static let rest = TimeAmount.milliseconds(10)
-    /// More than there are followers that answer a heartbeat.
+    /// This exceeds the number of followers that respond to a heartbeat.
     private static let sleepsAfterRest = 8
-    /// Others compute if the processor isn't given back for so long: renewals with 64 × 16 came to a
-    /// quarter less without this, and puts with 8 × 16 to no more if 300 µs were enough.
+    /// A yield that takes this long means that other threads are CPU-bound. Without this rule,
+    /// lease renewals on 64 connections × 16 streams were a quarter slower. With a threshold of 300
+    /// µs, puts on 8 × 16 gained nothing.
     private static let crowd = TimeAmount.milliseconds(1)
     private static let sleepsAfterCrowd = 64
 
-    /// - Parameter limit: how long to look at most; zero never to.
+    /// - Parameter limit: The maximum polling time; zero disables polling.
     init(limit: TimeAmount) {
         self.limit = limit
     }
 
-    /// How long to look before the next sleep.
+    /// How long to poll before the next sleep.
     var time: TimeAmount { sleepsAhead > 0 ? .zero : limit }
 
-    /// Others had the processor for so long, between two looks.
+    /// Records how long other threads held the processor between two polls.
     mutating func gaveWay(for time: TimeAmount) {
         if time >= Self.crowd { sleepsAhead = Self.sleepsAfterCrowd }
     }
 
-    /// A wait has ended, whether the loop looked on or slept.
+    /// Records the duration of a wait, whether the loop polled or slept.
     mutating func waited(_ time: TimeAmount) {
         if time >= Self.rest {
             sleepsAhead = Self.sleepsAfterRest

@@ -3,17 +3,18 @@ import NIOCore
 
 /// Chooses the local addresses for the host of a listen URL.
 package enum ListenAddress {
-    /// The addresses to bind. Resolving a name may block.
+    /// Returns the addresses to bind. Resolving a name may block.
     ///
-    /// `localhost` is every loopback address that the machine has. `::` accepts both families, and
-    /// becomes `0.0.0.0` on a kernel without IPv6. Any other name is its first local address.
+    /// `localhost` means every loopback address of the machine. `::` accepts both families, and
+    /// becomes `0.0.0.0` on a kernel without IPv6. Any other name means its first local address.
     ///
-    /// - Throws: `ConnectError` if the name is unknown, `IOError` if none of its addresses is local.
+    /// - Throws: `ConnectError` if the name does not resolve, or `IOError` if none of its addresses
+    ///   is local.
     package static func all(host: String, port: Int) throws -> [SocketAddress] {
         try all(host: host, port: port, bindError: bindError)
     }
 
-    /// - Parameter bindError: the `errno` of binding an address, or 0.
+    /// - Parameter bindError: Returns the `errno` from binding an address, or 0 on success.
     static func all(
         host: String, port: Int, bindError: (SocketAddress) -> Int32
     ) throws -> [SocketAddress] {
@@ -26,15 +27,16 @@ package enum ListenAddress {
         return isLocalhost ? local : [local[0]]
     }
 
-    /// The preferred local address, for a listener with a single socket. Resolving may block.
+    /// Returns the preferred local address, for a listener with a single socket. Resolving may
+    /// block.
     ///
-    /// NIO's `bind(host:)` resolves with `AI_ADDRCONFIG`, which fails for `::1` on a machine
-    /// whose other addresses are all IPv4.
+    /// NIO's `bind(host:)` resolves with `AI_ADDRCONFIG`, which fails for `::1` on a machine whose
+    /// other addresses are all IPv4.
     package static func first(host: String, port: Int) throws -> SocketAddress {
         try local(candidates(host: host, port: port), host: host, bindError: bindError)[0]
     }
 
-    /// The candidates that this machine has; never empty.
+    /// Returns the candidates that are addresses of this machine, and throws if there is none.
     private static func local(
         _ candidates: [SocketAddress], host: String, bindError: (SocketAddress) -> Int32
     ) throws -> [SocketAddress] {
@@ -57,7 +59,8 @@ package enum ListenAddress {
         return ((try? resolve(host, port: port, flags: AI_ADDRCONFIG).get()) ?? []) + all
     }
 
-    /// Binds an ephemeral port without listening, which disturbs no running server.
+    /// Tests an address by binding an ephemeral port without listening, which disturbs no running
+    /// server.
     private static func bindError(_ address: SocketAddress) -> Int32 {
         var address = address
         address.port = 0
@@ -70,7 +73,7 @@ package enum ListenAddress {
         }
     }
 
-    /// Whether listeners on these two addresses would exclude each other.
+    /// Returns whether listeners on these two addresses would conflict.
     package static func overlap(_ a: SocketAddress, _ b: SocketAddress) -> Bool {
         func covers(_ wide: SocketAddress, _ other: SocketAddress) -> Bool {
             wide.ipAddress == "::" || wide.ipAddress == "0.0.0.0" && other.protocol == .inet

@@ -1,17 +1,17 @@
 import HeapModule
 import NIOCore
 
-/// What is to be done at a time.
+/// An action scheduled for a deadline.
 ///
-/// `@unchecked Sendable`: handed to its loop once, and used there.
+/// `@unchecked Sendable`: passed to its loop once, and used only there.
 final class LoopTimer: Comparable, @unchecked Sendable {
     let deadline: NIODeadline
-    /// Tells timers of the same time apart, in the order in which they were added.
+    /// A sequence number that orders timers with the same deadline.
     fileprivate var number: UInt64 = 0
     fileprivate var isQueued = false
-    /// Nil once it ran or was cancelled, so that what it holds goes at once.
+    /// Nil once the timer has run or was cancelled, so that its captures are released immediately.
     fileprivate var action: (() -> Void)?
-    /// Is called instead when the loop ends before.
+    /// Called instead of the action if the loop shuts down first.
     fileprivate let abandoned: () -> Void
 
     init(
@@ -30,7 +30,7 @@ final class LoopTimer: Comparable, @unchecked Sendable {
     static func == (a: LoopTimer, b: LoopTimer) -> Bool { a === b }
 }
 
-/// Timers in the order of their deadlines.
+/// A priority queue of timers, ordered by deadline.
 struct LoopTimers {
     private var heap = Heap<LoopTimer>()
     private var nextNumber: UInt64 = 0
@@ -44,13 +44,13 @@ struct LoopTimers {
         heap.insert(timer)
     }
 
-    /// Timers that wait, cancelled ones included.
+    /// The number of queued timers, including cancelled ones.
     var count: Int { heap.count }
 
-    /// The next deadline; a cancelled timer's counts until it is over.
+    /// The earliest deadline, which may belong to a cancelled timer.
     var first: NIODeadline? { heap.min?.deadline }
 
-    /// Takes the next action that is due.
+    /// Removes and returns the next action that is due.
     mutating func popDue(_ now: NIODeadline) -> (() -> Void)? {
         while let timer = heap.min, timer.deadline <= now {
             heap.removeMin()
@@ -63,7 +63,7 @@ struct LoopTimers {
         return nil
     }
 
-    /// Abandons those that haven't run.
+    /// Abandons all timers that have not run.
     mutating func removeAll() {
         for timer in heap.unordered where timer.action != nil {
             timer.action = nil
@@ -73,13 +73,14 @@ struct LoopTimers {
         cancelledCount = 0
     }
 
-    /// Does nothing if the timer has run.
+    /// Cancels a timer. It has no effect if the timer has already run.
     mutating func cancel(_ timer: LoopTimer) {
         guard timer.action != nil else { return }
         timer.action = nil
         guard timer.isQueued else { return }
         cancelledCount += 1
-        // Swept when most are cancelled: deadlines that are moved all the time would pile up.
+        // Rebuild the heap when most timers are cancelled, or frequently rescheduled ones would
+        // pile up.
         if cancelledCount > 64, cancelledCount > heap.count / 2 {
             heap = Heap(heap.unordered.filter { $0.action != nil })
             cancelledCount = 0

@@ -6,7 +6,7 @@ package struct ResolvableURL: Sendable {
     private let port: Int
     private let isSecure: Bool
 
-    /// Creates a URL from its parts; an IPv6 address has no brackets.
+    /// Creates a URL from its parts. An IPv6 host must have no brackets.
     package init(host: String, port: Int, isSecure: Bool) {
         self.host = host.lowercased()
         self.port = port
@@ -21,10 +21,10 @@ package struct ResolvableURL: Sendable {
         case unresolved(reason: String)
     }
 
-    /// Compares two lists in any order. Hosts are equal if they share an address. Names are only
-    /// resolved, which may block, where the texts do not decide.
+    /// Compares two lists, ignoring order. Two hosts are equal if they share an address. Names are
+    /// resolved, which may block, only if comparing the strings is inconclusive.
     ///
-    /// - Parameter resolvesNames: if false, every name is treated as unresolved.
+    /// - Parameter resolvesNames: If false, every name is treated as unresolved.
     package static func compare(
         _ a: [ResolvableURL], _ b: [ResolvableURL], resolvesNames: Bool = true
     ) -> Comparison {

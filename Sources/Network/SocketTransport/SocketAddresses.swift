@@ -1,22 +1,22 @@
 import Glibc
 import NIOCore
 
-/// A non-blocking TCP socket for addresses of this family.
+/// Creates a non-blocking TCP socket for the address's family.
 ///
-/// - Throws: `IOError` when there is none.
+/// - Throws: `IOError` if the socket cannot be created.
 func makeSocket(for address: SocketAddress) throws -> Int32 {
     let isIPv6 = address.protocol == .inet6
     let kind = SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue
     let descriptor = socket(isIPv6 ? AF_INET6 : AF_INET, Int32(kind), 0)
     guard descriptor >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
     if isIPv6 {
-        // `::` serves IPv4 as well, whatever the machine's default is.
+        // Make `::` accept IPv4 too, regardless of the system's default.
         setSocketOption(descriptor, level: Int32(IPPROTO_IPV6), IPV6_V6ONLY, to: 0)
     }
     return descriptor
 }
 
-/// The addresses of a host, in the order in which they should be tried (RFC 6724). May block.
+/// Resolves a host to its addresses, in the order in which to try them (RFC 6724). It may block.
 func resolve(_ host: String, port: Int, flags: Int32 = 0) -> Result<[SocketAddress], ConnectError> {
     var hints = addrinfo()
     hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
@@ -25,7 +25,7 @@ func resolve(_ host: String, port: Int, flags: Int32 = 0) -> Result<[SocketAddre
     let code = getaddrinfo(host, String(port), &hints, &list)
     guard code == 0 else {
         let reason = String(cString: gai_strerror(code))
-        return .failure(ConnectError(failures: [], resolution: "\(host) is unknown: \(reason)"))
+        return .failure(ConnectError(failures: [], resolution: "cannot resolve \(host): \(reason)"))
     }
     defer { freeaddrinfo(list) }
     let entries = sequence(first: list) { $0?.pointee.ai_next }.prefix { $0 != nil }
@@ -33,7 +33,7 @@ func resolve(_ host: String, port: Int, flags: Int32 = 0) -> Result<[SocketAddre
 }
 
 extension SocketAddress {
-    /// An address as the kernel has it; nil unless it is of the internet.
+    /// Converts a `sockaddr`. Returns nil unless it is IPv4 or IPv6.
     init?(_ address: UnsafePointer<sockaddr>) {
         let bytes = UnsafeRawPointer(address)
         switch Int32(address.pointee.sa_family) {
@@ -43,7 +43,7 @@ extension SocketAddress {
         }
     }
 
-    /// What `getsockname` or `getpeername` say of a descriptor.
+    /// Reads a descriptor's address with `getsockname` or `getpeername`.
     init?(
         nameOf descriptor: Int32,
         _ name: (Int32, UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32
@@ -59,7 +59,8 @@ extension SocketAddress {
         self = address.unmapped
     }
 
-    /// The IPv4 address, if this is the `::ffff:a.b.c.d` that a dual-stack socket reports for one.
+    /// The address with an IPv4-mapped form (`::ffff:a.b.c.d`), as dual-stack sockets report it,
+    /// converted to IPv4.
     var unmapped: SocketAddress {
         guard case .v6 = self, let port, let host = ipAddress, host.hasPrefix("::ffff:") else {
             return self
@@ -69,7 +70,7 @@ extension SocketAddress {
 }
 
 extension SocketAddress {
-    /// Address and port, as people write them.
+    /// The address formatted as `host:port`, with brackets around an IPv6 host.
     package var text: String {
         guard let host = ipAddress, let port else { return description }
         return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"

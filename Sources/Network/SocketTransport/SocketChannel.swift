@@ -2,26 +2,26 @@ import CEpoll
 import Glibc
 import NIOCore
 
-/// A connected TCP socket as a SwiftNIO channel, on a `SocketLoop`.
+/// A SwiftNIO channel for a connected TCP socket on a `SocketLoop`.
 ///
-/// What the channel of NIOPosix does beyond this (datagrams, files, sockets that are set up step by
-/// step, use from other threads) took 6,000 instructions for a small request and its answer. This
-/// one reads while there is something, writes at once what is flushed, and waits for the socket only
-/// when that has no room. Everything happens on the loop, `isActive` and `isWritable` included.
+/// NIOPosix's channel also supports datagrams, files, staged socket setup and use from other
+/// threads, which cost 6,000 instructions per small request and response. This channel reads while
+/// data is available, writes flushed bytes immediately, and waits for the socket only when its
+/// buffer is full. All members must be used on the loop, including `isActive` and `isWritable`.
 ///
-/// `@unchecked Sendable`: handed between threads only to come back to the loop.
+/// `@unchecked Sendable`: other threads hold it only to hop back to the loop.
 package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked Sendable {
-    /// A piece that waits to be written.
+    /// A queued write and its promise.
     private struct Unsent {
         var bytes: ByteBuffer
         var promise: EventLoopPromise<Void>?
     }
 
-    /// Others have their turn after so many reads.
+    /// The maximum reads per turn, so that other sockets are served too.
     private static let readsATurn = 4
 
     private let loop: SocketLoop
-    /// -1 once it is closed.
+    /// The socket's descriptor; -1 once it is closed.
     @exclusivity(unchecked) private var descriptor: Int32
     package let allocator = ByteBufferAllocator()
     package let localAddress: SocketAddress?
@@ -30,34 +30,34 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     private let closePromise: EventLoopPromise<Void>
     @exclusivity(unchecked) private var ownPipeline: ChannelPipeline!
     @exclusivity(unchecked) private var directHandler: (any DirectHandler)?
-    /// Whether a handler changes what goes over the wire, as TLS does: the ways past the handlers then
-    /// lead through them.
+    /// Whether a handler such as TLS transforms the bytes. Direct reads and writes then go through
+    /// the pipeline instead.
     @exclusivity(unchecked) package private(set) var isSecured = false
-    /// The common name in the other side's certificate, if it showed one that is in order.
+    /// The common name of the peer's certificate, if the peer presented a valid one.
     package var certificateName: String?
 
     @exclusivity(unchecked) private var isAutoRead = true
-    /// Whether the handlers have asked for more bytes.
+    /// Whether the handlers have requested more bytes.
     @exclusivity(unchecked) private var isReading = false
-    /// Epoll's bits that are waited for now.
+    /// The epoll events currently registered.
     @exclusivity(unchecked) private var interest: UInt32 = 0
 
     @exclusivity(unchecked) private var unsent = CircularBuffer<Unsent>()
-    /// How many pieces of `unsent` are flushed.
+    /// The number of entries at the front of `unsent` that are flushed.
     @exclusivity(unchecked) private var flushedCount = 0
     @exclusivity(unchecked) private var unsentBytes = 0
-    /// Whether the socket had no room at the last attempt.
+    /// Whether the socket's buffer was full at the last write.
     @exclusivity(unchecked) private var isBlocked = false
     @exclusivity(unchecked) private var isWriting = false
     @exclusivity(unchecked) package private(set) var isWritable = true
     @exclusivity(unchecked) private var waterMark = ChannelOptions.Types.WriteBufferWaterMark(
         low: 32 << 10, high: 64 << 10)
-    /// Set when the writing half is to end behind what is unsent.
+    /// Set when the output is to be closed after the unsent bytes.
     @exclusivity(unchecked) private var closesOutput = false
     private var isOutputClosed = false
     private var outputPromise: EventLoopPromise<Void>?
 
-    /// Takes over a connected, non-blocking descriptor. To be followed by `start`.
+    /// Takes ownership of a connected, non-blocking descriptor. Call `start` next.
     init(descriptor: Int32, loop: SocketLoop) {
         self.descriptor = descriptor
         self.loop = loop
@@ -68,10 +68,10 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         setSocketOption(descriptor, level: Int32(IPPROTO_TCP), TCP_NODELAY, to: 1)
     }
 
-    /// Adds the handlers and begins to read.
+    /// Adds the handlers and starts reading.
     ///
-    /// - Throws: what `addHandlers` throws, or `IOError`; the channel is closed then, and its handlers
-    ///   have heard of nothing.
+    /// - Throws: The error from `addHandlers`, or `IOError`. The channel is then closed without
+    ///   firing any events.
     func start(_ addHandlers: (SocketChannel) throws -> Void) throws {
         do {
             try addHandlers(self)
@@ -91,7 +91,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
 
     private var isOpen: Bool { descriptor >= 0 }
 
-    // MARK: Events of the descriptor
+    // MARK: Descriptor events
 
     func ready(_ events: UInt32) {
         if events & EPOLLOUT.rawValue != 0 {
@@ -101,7 +101,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         if isReading {
             if events & ~EPOLLOUT.rawValue != 0 { readSome() }
         } else if events & (EPOLLHUP.rawValue | EPOLLERR.rawValue) != 0, isOpen {
-            // Nobody asked for bytes, and epoll would tell it again and again.
+            // No read is pending, so close now. Otherwise epoll would report the condition forever.
             let error = takeError(of: descriptor, reason: "connection lost")
             close0(error: error ?? ChannelError.eof, mode: .all, promise: nil)
         }
@@ -121,19 +121,21 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
 
     // MARK: Reading
 
-    /// Reads once, and again as long as there was more than fitted: a large message of a peer.
+    /// Reads from the socket, and repeats while each read fills the buffer, as for a large peer
+    /// message.
     private func readSome() {
         for _ in 0..<Self.readsATurn where isReading {
             guard readOnce() == SocketLoop.readBytes else { return }
         }
     }
 
-    /// Gives the bytes to the handlers, and how many there were: none when nothing has come, or
-    /// nothing will.
+    /// Reads once and passes the bytes to the handlers. Returns their count, or 0 if no data is
+    /// available or the connection has closed.
     private func readOnce() -> Int {
         var bytes = ByteBuffer()
         swap(&bytes, &loop.readBuffer)
-        // Emptied for the next one, who gets new memory if somebody kept this.
+        // Clear the shared buffer for the next read. If a handler retained it, this allocates a new
+        // one.
         defer {
             bytes.clear()
             swap(&bytes, &loop.readBuffer)
@@ -169,22 +171,22 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         return count
     }
 
-    /// From the next read on gives what comes to a handler that is alone in the pipeline. To be
-    /// called on the loop. Without effect on a secured channel, or on a closed one, which would
-    /// never release the handler.
+    /// Passes all further reads directly to `handler`, which must be alone in the pipeline. Call it
+    /// on the loop. It has no effect on a secured channel, or on a closed one, which would never
+    /// release the handler.
     package func read(by handler: any DirectHandler) {
         loop.assertInEventLoop()
         if !isSecured, isOpen { directHandler = handler }
     }
 
-    /// To be called before such a handler is added.
+    /// Marks the channel as secured. Call it before adding a TLS handler.
     package func secure() {
         loop.assertInEventLoop()
-        precondition(directHandler == nil, "bytes would get past the handler that secures them")
+        precondition(directHandler == nil, "a direct handler would bypass TLS")
         isSecured = true
     }
 
-    /// The handlers may hold the question back.
+    /// Requests a read through the pipeline, where a handler may defer it.
     private func askForBytes() {
         if isOpen, isAutoRead { pipeline.syncOperations.read() }
     }
@@ -206,7 +208,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
             return
         }
         guard case .byteBuffer(let bytes) = unwrapData(data, as: IOData.self) else {
-            preconditionFailure("files aren't sent")
+            preconditionFailure("file regions are not supported")
         }
         queue(bytes, promise)
     }
@@ -222,9 +224,9 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         updateInterest()
     }
 
-    /// Writes at once, past the handlers unless the channel is secured: for who knows that they leave
-    /// what goes out as it is. Through them it takes 1,000 instructions more. Without effect once the
-    /// channel or its output is closed. To be called on the loop.
+    /// Writes and flushes, bypassing the pipeline unless the channel is secured, which saves 1,000
+    /// instructions. Use it only if no handler transforms the output, and only on the loop. It has
+    /// no effect once the channel or its output is closed.
     package func writeDirectly(_ bytes: ByteBuffer) {
         loop.assertInEventLoop()
         guard !isSecured else {
@@ -235,9 +237,9 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         flush0()
     }
 
-    /// Writes until all that is flushed is written or the socket has no room.
+    /// Writes flushed bytes until none remain or the socket's buffer is full.
     private func writeFlushed() {
-        // What a promise or a handler does meanwhile is written by the loop that runs already.
+        // A promise or handler may reenter this method. The running loop then writes its bytes.
         guard !isWriting else { return }
         isWriting = true
         while flushedCount > 0, !isBlocked, isOpen { writeFirst() }
@@ -250,7 +252,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     private func writeFirst() {
         let wanted = unsent.first!.bytes.readableBytes
         let count = unsent.first!.bytes.withUnsafeReadableBytes {
-            // Not `send`: profilers can't see who called that.
+            // Use `write` rather than `send`, whose callers profilers cannot see.
             Glibc.write(descriptor, $0.baseAddress, $0.count)
         }
         guard count >= 0 else {
@@ -271,7 +273,8 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         unsent.removeFirst().promise?.succeed(())
     }
 
-    /// What the peer said last may tell why: it is read before the channel closes.
+    /// Closes the channel after reading the remaining input, in which the peer may explain the
+    /// failure.
     private func writeFailed(_ error: IOError) {
         while isReading, readOnce() > 0 {}
         if isOpen { close0(error: error, mode: .all, promise: nil) }
@@ -305,8 +308,8 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         }
     }
 
-    /// Closes at once, past the handlers: TLS would wait for a farewell, which who reads nothing never
-    /// sends. To be called on the loop.
+    /// Closes the socket immediately, bypassing the handlers. TLS would wait for a close_notify
+    /// that a stalled peer never sends. Call it on the loop.
     package func abort() {
         loop.assertInEventLoop()
         close0(error: ChannelError.ioOnClosedChannel, mode: .all, promise: nil)
@@ -333,14 +336,14 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
             pipeline.syncOperations.fireChannelInactive()
             pipeline.syncOperations.fireChannelUnregistered()
         }
-        // Later, for a handler may be about to use the pipeline.
+        // Defer the teardown, because a handler may be about to use the pipeline.
         loop.execute { [self] in
             removeHandlers(pipeline: pipeline)
             closePromise.succeed(())
         }
     }
 
-    /// Once: what was unsent has left.
+    /// Shuts down the output, once, after all queued bytes have been written.
     private func finishOutput() {
         guard !isOutputClosed else { return }
         isOutputClosed = true
@@ -394,7 +397,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         switch option {
         case is ChannelOptions.Types.AutoReadOption: isAutoRead as! Option.Value
         case is ChannelOptions.Types.BufferedWritableBytesOption: unsentBytes as! Option.Value
-        // The end of what comes closes the channel.
+        // End of input always closes the channel.
         case is ChannelOptions.Types.AllowRemoteHalfClosureOption: false as! Option.Value
         default: preconditionFailure("a socket channel has no option \(option)")
         }
@@ -432,7 +435,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         promise?.fail(ChannelError.operationUnsupported)
     }
 
-    // A channel begins connected.
+    // The channel is created connected, so it cannot be registered, bound or connected.
 
     package func register0(promise: EventLoopPromise<Void>?) {
         promise?.fail(ChannelError.inappropriateOperationForState)

@@ -3,15 +3,15 @@ import Dispatch
 import Glibc
 import NIOCore
 
-/// Why no connection came about.
+/// The reason why a connection could not be established.
 package struct ConnectError: Error, CustomStringConvertible {
-    /// What became of each address of the host, in the order of the failures; empty when the host
-    /// has none.
+    /// The error for each address of the host, in order of failure; empty if the host has no
+    /// address.
     package var failures: [(address: SocketAddress, error: any Error)]
-    /// Why the name has no address; nil when it has.
+    /// The name resolution error; nil if the name resolved.
     package var resolution: String?
 
-    /// Whether the machine is there and nobody listens on it.
+    /// Whether the host is reachable but refused the connection at every usable address.
     package var isRefusal: Bool {
         // A name may also have addresses of a family that this machine cannot use.
         let codes = failures.map { ($0.error as? IOError)?.errnoCode }
@@ -25,10 +25,10 @@ package struct ConnectError: Error, CustomStringConvertible {
     }
 }
 
-/// Connects to a host: attempts to its addresses start a quarter of a second apart and run
+/// Connects to a host. Attempts to its addresses start a quarter of a second apart and run
 /// concurrently, and the first connection wins (RFC 8305).
 ///
-/// `@unchecked Sendable`: used on its loop only; a thread that resolves a name gives back to it.
+/// `@unchecked Sendable`: used on its loop only. The resolver thread hops back to the loop.
 package final class SocketConnector: @unchecked Sendable {
     private static let timeBeforeNext = TimeAmount.milliseconds(250)
 
@@ -42,15 +42,15 @@ package final class SocketConnector: @unchecked Sendable {
     private var attempts: [Attempt] = []
     private var nextAttempt: Scheduled<Void>?
 
-    /// Connects; to be called on the loop, where the future comes true.
+    /// Connects to a host. Call it on the loop, where the future also completes.
     ///
     /// - Parameters:
-    ///   - host: an address or a name.
-    ///   - timeout: how long each address may take to answer.
-    ///   - patience: how long sent bytes may stay unacknowledged before the kernel gives the
-    ///     connection up (`TCP_USER_TIMEOUT`).
-    ///   - addHandlers: gets the channel before it is active.
-    /// - Returns: the channel, or a `ConnectError`.
+    ///   - host: An IP address or a host name.
+    ///   - timeout: The connection timeout for each address.
+    ///   - patience: How long sent bytes may stay unacknowledged before the kernel closes the
+    ///     connection (`TCP_USER_TIMEOUT`).
+    ///   - addHandlers: Initializes the channel before it becomes active.
+    /// - Returns: A future for the channel, which fails with a `ConnectError`.
     package static func connect(
         host: String, port: Int, timeout: TimeAmount, patience: TimeAmount, loop: SocketLoop,
         addHandlers: @escaping (SocketChannel) throws -> Void
@@ -61,7 +61,7 @@ package final class SocketConnector: @unchecked Sendable {
         if let address = try? SocketAddress(ipAddress: host, port: port) {
             connector.attempt([address])
         } else {
-            // May block for seconds; so it has a thread of its own for that time.
+            // Resolution may block for seconds, so it runs on another thread.
             DispatchQueue.global().async {
                 let resolved = resolve(host, port: port)
                 loop.execute { connector.resolved(resolved) }
@@ -70,7 +70,7 @@ package final class SocketConnector: @unchecked Sendable {
         return connector.promise.futureResult
     }
 
-    /// To be followed by `attempt`.
+    /// Creates an idle connector. Call `attempt` next.
     init(
         timeout: TimeAmount, patience: TimeAmount, loop: SocketLoop,
         addHandlers: @escaping (SocketChannel) throws -> Void
@@ -166,7 +166,7 @@ package final class SocketConnector: @unchecked Sendable {
         }
     }
 
-    /// A connection to one address that is in progress.
+    /// A connection attempt to one address.
     private final class Attempt: EventSource, @unchecked Sendable {
         let address: SocketAddress
         let descriptor: Int32

@@ -2,13 +2,14 @@ import CEpoll
 import Glibc
 import NIOCore
 
-/// A listening TCP socket, whose connections become channels.
+/// A listening TCP socket that creates a channel for each connection.
 ///
 /// `@unchecked Sendable`: used on its loop only.
 package final class SocketListener: EventSource, @unchecked Sendable {
-    /// Connections accepted in one turn; those that are served come in between.
+    /// The maximum connections accepted per turn, so that existing connections are served in
+    /// between.
     private static let acceptsATurn = 16
-    /// How long nobody is accepted when there is no room for a connection.
+    /// How long accepting pauses when descriptors or memory run out.
     private static let pause = TimeAmount.seconds(1)
 
     private let loop: SocketLoop
@@ -18,17 +19,17 @@ package final class SocketListener: EventSource, @unchecked Sendable {
     private let paused: (IOError) -> Void
     private let turnsAway: (Int32) -> Bool
 
-    /// Listens on an address; to be called on the loop.
+    /// Listens on an address. Call it on the loop.
     ///
     /// - Parameters:
-    ///   - address: see `ListenAddress`.
-    ///   - backlog: connections that the kernel keeps until they are accepted; nil to hold the address
-    ///     only, so that whoever connects is refused.
-    ///   - addHandlers: gets each connection's channel before it is active.
-    ///   - turnsAway: whether a connection with this descriptor is closed at once.
-    ///   - paused: hears why nobody is accepted for a second: the process or the machine has no room
-    ///     for a connection.
-    /// - Throws: `IOError` when the address can't be bound.
+    ///   - address: See `ListenAddress`.
+    ///   - backlog: The length of the kernel's accept queue. Nil only binds the address, so
+    ///     connections are refused.
+    ///   - addHandlers: Initializes each connection's channel before it becomes active.
+    ///   - turnsAway: Returns whether to close the connection with this descriptor immediately.
+    ///   - paused: Called when accepting pauses for a second because the process or the machine is
+    ///     out of descriptors or memory.
+    /// - Throws: `IOError` if the address cannot be bound.
     package init(
         address: SocketAddress, backlog: Int32?, loop: SocketLoop,
         addHandlers: @escaping (SocketChannel) throws -> Void,
@@ -60,10 +61,10 @@ package final class SocketListener: EventSource, @unchecked Sendable {
         }
     }
 
-    /// Where it listens, with the port that the kernel chose for port 0.
+    /// The bound address, including the port that the kernel chose for port 0.
     package var localAddress: SocketAddress? { SocketAddress(nameOf: descriptor, getsockname) }
 
-    /// Accepts nobody any more; connections stay.
+    /// Stops accepting. Existing connections stay open.
     package func close() {
         guard descriptor >= 0 else { return }
         if isListening { loop.remove(descriptor) }
@@ -83,13 +84,13 @@ package final class SocketListener: EventSource, @unchecked Sendable {
             }
             _ = fcntl(accepted, F_SETFL, O_NONBLOCK)
             _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
-            // One that can't be started is closed, which is all its client needs to know.
+            // A channel that fails to start is closed, which is enough notice for its client.
             try? SocketChannel(descriptor: accepted, loop: loop).start(addHandlers)
         }
     }
 
     private func acceptFailed(_ code: Int32) {
-        // Of anything else the next event tells: nobody was there (any more).
+        // Other errors mean that no connection was pending, or that it was already aborted.
         guard code == EMFILE || code == ENFILE || code == ENOBUFS || code == ENOMEM else { return }
         paused(IOError(errnoCode: code, reason: "accept"))
         loop.change(descriptor, 0)

@@ -4,43 +4,44 @@ import Glibc
 import NIOCore
 import Synchronization
 
-/// A SwiftNIO event loop on epoll: waits for descriptors, runs timers and tasks, on a thread of its
-/// own.
+/// A SwiftNIO event loop that waits on epoll and runs timers and tasks on its own thread.
 ///
-/// The loop of NIOPosix took 3,200 instructions a turn for its locks and queues and 1,200 for its
-/// selector; a put alone costs a leader five turns. Here a task from the loop's own thread passes no
-/// lock, and epoll's timeout is the timer.
+/// NIOPosix's loop took 3,200 instructions per turn for its locks and queues and 1,200 for its
+/// selector, and a single put costs a leader five turns. Here a task from the loop's own thread
+/// takes no lock, and epoll's timeout serves as the timer.
 ///
-/// `@unchecked Sendable`: what isn't behind the mutex is touched by the loop's thread only.
+/// `@unchecked Sendable`: state outside the mutex is accessed only by the loop's thread.
 package final class SocketLoop: EventLoop, @unchecked Sendable {
     private typealias Task = @Sendable () -> Void
 
-    /// What other threads hand over.
+    /// The tasks submitted by other threads.
     private struct HandOver {
         var tasks: [Task] = []
-        /// Whether the bell was rung since the loop took the tasks last.
+        /// Whether the wake-up event was signalled since the loop last took the tasks.
         var isRung = false
         var isEnded = false
     }
 
-    /// A descriptor that is waited for.
+    /// A descriptor registered with epoll.
     private struct Registration {
         var source: any EventSource
-        /// Tells a descriptor's number apart from an earlier use of it within one turn.
+        /// Distinguishes this registration from an earlier use of the same descriptor within one
+        /// turn.
         var generation: UInt32
     }
 
-    /// Descriptors that one turn hears of at most.
+    /// The maximum number of events returned by one poll.
     private static let eventsATurn = 256
-    /// While there is something to read the descriptors are looked at again, so often: what came
-    /// meanwhile joins the batch that the turn's tasks make. Puts with 8 × 16 came to 6 % more than
-    /// with one look, with 64 × 1 to 3 %.
+    /// The maximum polls per turn. Polling again while there is input lets new requests join the
+    /// turn's batch. Compared with one poll, put throughput rose by 6 % with 8 connections × 16
+    /// streams, and by 3 % with 64 × 1.
     private static let looksATurn = 4
-    /// No further look once so many bytes were read in a turn: timers and what was read have theirs.
+    /// Polling stops for the turn after this many bytes, so that timers and the received requests
+    /// get processed.
     private static let bytesATurn = 1 << 20
-    /// Tasks may make tasks; after so many rounds of that the descriptors are looked at again.
+    /// Tasks may queue further tasks. After this many rounds, the descriptors are polled again.
     private static let taskRoundsATurn = 8
-    /// What is read from a socket at once.
+    /// The size of one socket read.
     static let readBytes = 64 << 10
 
     private let poll: Int32
@@ -54,29 +55,31 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     @exclusivity(unchecked) private var timers = LoopTimers()
     @exclusivity(unchecked) private var isStopping = false
     private var whenStopped: [(DispatchQueue, @Sendable ((any Error)?) -> Void)] = []
-    /// What sockets have read in this turn.
+    /// The bytes that all sockets have read in this turn.
     @exclusivity(unchecked) var readInTurn = 0
-    /// Where sockets read to, one after the other.
+    /// The read buffer shared by all sockets.
     @exclusivity(unchecked) var readBuffer = ByteBufferAllocator().buffer(
         capacity: SocketLoop.readBytes)
     @exclusivity(unchecked) private var idlePolling: IdlePolling
 
-    /// Starts the thread.
+    /// Creates the loop and starts its thread.
     ///
-    /// - Parameter idlePolling: how long the thread may look for work before it sleeps, while work is
+    /// - Parameter idlePolling: How long the thread may busy-poll before it sleeps, while work is
     ///   frequent.
     package init(idlePolling: TimeAmount = IdlePolling.usualLimit) {
         self.idlePolling = IdlePolling(limit: idlePolling)
         poll = epoll_create1(Int32(EPOLL_CLOEXEC))
         bell = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
-        precondition(poll >= 0 && bell >= 0, "no descriptors for an event loop: errno \(errno)")
-        // Refused only without memory, and nothing runs without a loop.
+        precondition(
+            poll >= 0 && bell >= 0, "cannot create the event loop's descriptors: errno \(errno)")
+        // This fails only when memory is exhausted, and nothing can run without a loop.
         try! add(
             Bell(descriptor: bell) { [unowned self] in takeHandOver() }, bell, EPOLLIN.rawValue)
         let started = DispatchSemaphore(value: 0)
         let body = ThreadBody { [self] in
             thread = pthread_self()
-            // A peer that is gone is an error of the write, not the end of the process.
+            // Block SIGPIPE, so that writing to a closed connection fails instead of killing the
+            // process.
             var brokenPipe = sigset_t()
             sigemptyset(&brokenPipe)
             sigaddset(&brokenPipe, SIGPIPE)
@@ -95,10 +98,10 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 
     // MARK: Descriptors
 
-    /// Waits for `interest` (epoll's bits, level-triggered) on a descriptor; errors and hang-ups are
-    /// told in any case.
+    /// Registers a descriptor for the epoll events in `interest`, level-triggered. Errors and
+    /// hang-ups are always reported.
     ///
-    /// - Throws: `IOError` if the kernel refuses.
+    /// - Throws: `IOError` if `epoll_ctl` fails.
     func add(_ source: any EventSource, _ descriptor: Int32, _ interest: UInt32) throws {
         generation &+= 1
         let number = Int(descriptor)
@@ -112,10 +115,10 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 
     func change(_ descriptor: Int32, _ interest: UInt32) {
         let isChanged = control(EPOLL_CTL_MOD, descriptor, interest)
-        precondition(isChanged, "a descriptor isn't waited for: errno \(errno)")
+        precondition(isChanged, "the descriptor is not registered: errno \(errno)")
     }
 
-    /// To be called before the descriptor is closed.
+    /// Unregisters a descriptor. Call it before closing the descriptor.
     func remove(_ descriptor: Int32) {
         registrations[Int(descriptor)] = nil
         _ = control(EPOLL_CTL_DEL, descriptor, 0)
@@ -128,7 +131,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         return epoll_ctl(poll, operation, descriptor, &event) == 0
     }
 
-    // MARK: The thread
+    // MARK: Loop thread
 
     private func run() {
         let ready = UnsafeMutablePointer<epoll_event>.allocate(capacity: Self.eventsATurn)
@@ -141,7 +144,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         end()
     }
 
-    /// Waits until a descriptor, a timer or a task has something to do, and serves descriptors.
+    /// Waits until a descriptor, timer or task is ready, and dispatches the descriptors' events.
     private func wait(into ready: UnsafeMutablePointer<epoll_event>) {
         readInTurn = 0
         var count = tasks.isEmpty ? awaitEvents(into: ready) : look(into: ready, patience: 0)
@@ -152,8 +155,8 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         }
     }
 
-    /// Looks on for events as long as `idlePolling` says, then sleeps until there are some or a timer
-    /// is due.
+    /// Busy-polls for the time that `idlePolling` allows, then sleeps until an event arrives or a
+    /// timer is due.
     private func awaitEvents(into ready: UnsafeMutablePointer<epoll_event>) -> Int {
         let start = NIODeadline.now()
         defer { idlePolling.waited(.now() - start) }
@@ -170,9 +173,9 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         return look(into: ready, patience: patience)
     }
 
-    /// How many descriptors have something to do.
+    /// Calls `epoll_wait` and returns the number of ready descriptors.
     ///
-    /// - Parameter patience: how long to wait for the first, in milliseconds; -1 without end.
+    /// - Parameter patience: The timeout in milliseconds; -1 waits indefinitely.
     private func look(into ready: UnsafeMutablePointer<epoll_event>, patience: Int32) -> Int {
         let count = epoll_wait(poll, ready, Int32(Self.eventsATurn), patience)
         precondition(count >= 0 || errno == EINTR, "epoll_wait: errno \(errno)")
@@ -187,8 +190,8 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         registration.source.ready(event.events)
     }
 
-    /// How long to sleep for the next timer, in milliseconds: rounded up, so that it is due when the
-    /// sleep ends.
+    /// The time until the next timer in milliseconds, rounded up so that the timer is due on
+    /// waking.
     private var patience: Int32 {
         guard let deadline = timers.first else { return -1 }
         let nanoseconds = (deadline - .now()).nanoseconds
@@ -219,7 +222,8 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         tasks.append(contentsOf: taken)
     }
 
-    /// Closes what is left and what that brings up, and says that all is over.
+    /// Closes the remaining sources, runs the tasks that this queues, and calls the shutdown
+    /// callbacks.
     private func end() {
         handOver.withLock { $0.isEnded = true }
         takeHandOver()
@@ -229,7 +233,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
         } while registrations.contains { $0 != nil && !($0!.source is Bell) }
         tasks.removeAll()
         timers.removeAll()
-        // Its number may be another thread's before long.
+        // Clear the thread ID, which another thread may soon reuse.
         thread = 0
         for (queue, callback) in whenStopped { queue.async { callback(nil) } }
     }
@@ -293,15 +297,15 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     }
 }
 
-/// Something that waits for a descriptor. Called on the loop.
+/// The handler of a registered descriptor. Its methods are called on the loop.
 protocol EventSource: AnyObject {
-    /// - Parameter events: epoll's bits.
+    /// - Parameter events: The epoll event mask.
     func ready(_ events: UInt32)
-    /// The loop's thread ends: let go of the descriptor.
+    /// Closes the descriptor because the loop is shutting down.
     func loopEnds()
 }
 
-/// Rings when another thread has handed something over.
+/// The eventfd that wakes the loop when another thread submits a task.
 private final class Bell: EventSource {
     private let descriptor: Int32
     private let rung: () -> Void
@@ -320,7 +324,7 @@ private final class Bell: EventSource {
     func loopEnds() {}
 }
 
-/// A thread that nobody waits for.
+/// Runs a closure on a detached thread.
 private final class ThreadBody {
     private let run: () -> Void
 
@@ -339,6 +343,6 @@ private final class ThreadBody {
                 Unmanaged<ThreadBody>.fromOpaque(body!).takeRetainedValue().run()
                 return nil
             }, body)
-        precondition(code == 0, "no thread for an event loop: errno \(code)")
+        precondition(code == 0, "cannot start the event loop's thread: errno \(code)")
     }
 }

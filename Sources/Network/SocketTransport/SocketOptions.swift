@@ -1,15 +1,15 @@
 import Glibc
 import NIOCore
 
-/// Sets an option of a socket. What a kernel doesn't know it goes without.
+/// Sets a socket option, and ignores the error if the kernel does not support it.
 func setSocketOption(_ descriptor: Int32, level: Int32, _ name: Int32, to value: Int32) {
     var value = value
     setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
 }
 
-/// Has the kernel find out when the other end is gone without a word: it asks after 30 s of silence, and
-/// gives up when three questions, 10 s apart, aren't answered. Connections inherit it from the socket
-/// that accepts them (tcp(7)).
+/// Enables TCP keepalive to detect a vanished peer: the kernel probes after 30 s of silence, and
+/// closes the connection after three unanswered probes, 10 s apart. Accepted connections inherit
+/// this from the listening socket (tcp(7)).
 func keepAlive(_ descriptor: Int32) {
     setSocketOption(descriptor, level: SOL_SOCKET, SO_KEEPALIVE, to: 1)
     setSocketOption(descriptor, level: Int32(IPPROTO_TCP), TCP_KEEPIDLE, to: 30)
@@ -17,7 +17,7 @@ func keepAlive(_ descriptor: Int32) {
     setSocketOption(descriptor, level: Int32(IPPROTO_TCP), TCP_KEEPCNT, to: 3)
 }
 
-/// What befell a socket, for once: asking clears it. Nil when nothing did.
+/// Returns and clears the socket's pending error, if any.
 func takeError(of descriptor: Int32, reason: String) -> IOError? {
     var code: Int32 = 0
     var size = socklen_t(MemoryLayout<Int32>.size)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Certificates
 
-@Suite("What certificates say")
+@Suite("Certificate parsing")
 struct CertificatesTests {
     private func certificate(
         _ name: String = "node1", hosts: [String] = [], serial: [UInt8] = [0x81],
@@ -16,10 +16,10 @@ struct CertificatesTests {
             ).generate().certificate)
     }
 
-    @Test("a certificate that was made is read as it was meant")
+    @Test("a generated certificate is parsed back to the same fields")
     func roundTrip() throws {
         let hosts = ["a.example", "10.0.0.1", "fd00::1"]
-        // Two digits of a year end with 2049.
+        // Test both time formats: UTCTime's two-digit years end with 2049.
         for end in [Int64(2_000_000_000), 2_600_000_000] {
             let facts = try certificate(
                 "node1", hosts: hosts, serial: [0xff, 2], from: 1_700_000_000, to: end)
@@ -30,7 +30,7 @@ struct CertificatesTests {
         }
     }
 
-    @Test("whatever is cut off or changed is an error or another certificate, never a crash")
+    @Test("parsing a truncated or corrupted certificate never crashes")
     func hostileBytes() throws {
         let bytes = try SelfSignedCertificate(
             commonName: "a", hosts: ["b", "10.0.0.1"], serial: [1], notBefore: 0, notAfter: 1
@@ -48,14 +48,14 @@ struct CertificatesTests {
         }
     }
 
-    @Test("a stranger's name can't write lines into the log")
+    @Test("a certificate's subject cannot inject lines into the log")
     func controlCharacters() throws {
         let facts = try certificate("a\nb\u{1b}[31m" + String(repeating: "c", count: 500))
         #expect(facts.subject.text.hasPrefix("CN=a?b?[31mcc") && facts.subject.text.count == 201)
     }
 
     @Test(
-        "a name is matched as TLS has it",
+        "host names, wildcards and addresses are matched by the rules of TLS",
         arguments: [
             ("a.example", "A.Example.", true), ("*.example.org", "a.example.org", true),
             ("*.example.org", "a.b.example.org", false), ("*.example.org", "example.org", false),
@@ -69,7 +69,7 @@ struct CertificatesTests {
     }
 
     @Test(
-        "addresses are read as people write them",
+        "IPv4 and IPv6 addresses are parsed in all their notations",
         arguments: [
             ("1.2.3.4", 4), ("::", 16), ("::1", 16), ("1::", 16), ("fe80::1%eth0", 16),
             ("1:2:3:4:5:6:7:8", 16), ("::1.2.3.4", 16), ("1.2.3", nil), ("1.2.3.256", nil),
@@ -80,7 +80,7 @@ struct CertificatesTests {
         #expect(IPAddress(text)?.bytes.count == byteCount)
     }
 
-    @Test("dates go over months, leap days and centuries")
+    @Test("dates are correct across months, leap days and centuries")
     func dates() throws {
         let known: [(Int64, String)] = [
             (0, "1970-01-01 00:00 UTC"), (951_782_400, "2000-02-29 00:00 UTC"),
@@ -93,7 +93,7 @@ struct CertificatesTests {
         }
     }
 
-    @Test("a file's blocks are found whatever surrounds them")
+    @Test("PEM blocks are found regardless of surrounding text and line endings")
     func files() {
         let block = "-----BEGIN A-----\nAQID\n-----END A-----\n"
         for text in [
@@ -112,7 +112,7 @@ struct CertificatesTests {
         }
     }
 
-    @Test("an objection names the certificate, the name and the date")
+    @Test("a rejection message includes the certificate and the name or date at fault")
     func objections() throws {
         let facts = try certificate(hosts: ["a", "b"], from: 0, to: 86_400)
         func dates(_ now: Int64) -> String {
@@ -120,10 +120,10 @@ struct CertificatesTests {
         }
         let title = "the certificate \"CN=node1\" (serial 81)"
         #expect(dates(86_401) == "\(title) expired on 1970-01-02 00:00 UTC; renew it")
-        #expect(dates(-1).hasPrefix("\(title) isn't valid before 1970-01-01 00:00 UTC"))
+        #expect(dates(-1).hasPrefix("\(title) is not valid before 1970-01-01 00:00 UTC"))
         #expect(
             CertificateObjection.unknownIssuer(facts, file: "ca.pem").description
-                == "\(title) has signed itself, and isn't in ca.pem")
+                == "\(title) is self-signed and is not in ca.pem")
         #expect(
             CertificateObjection.otherName(facts, host: "c").description
                 == "\(title) is for a, b, not for c")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("Windows, limits and tables")
+@Suite("Flow-control windows, flood limits and the stream table")
 struct BookkeepingTests {
     private func insert(_ id: UInt32, to table: inout StreamTable) -> Int {
         table.insert(id, sendWindow: SendWindow(1), receiveWindow: ReceiveWindow(1))
@@ -26,7 +26,7 @@ struct BookkeepingTests {
                     table[slot].tag = generator.next()
                     table[slot].unsent = ByteBuffer(bytes: [1])
                     model[nextID] = table[slot].tag
-                    // Strides that a multiplicative hash and a mask would fold together.
+                    // Use strides that provoke collisions with a multiplicative hash and a mask.
                     nextID += round % 2 == 0 ? 2 : 2 << UInt32(generator.below(12))
                 } else if let id = model.keys.sorted().randomElement(using: &generator) {
                     guard let slot = table.find(id) else {
@@ -48,7 +48,7 @@ struct BookkeepingTests {
         }
     }
 
-    @Test("a table that was large gives its memory back when it is empty")
+    @Test("a large stream table releases its memory when it becomes empty")
     func streamTableShrinks() {
         var table = StreamTable()
         var slots: [Int] = []
@@ -59,14 +59,14 @@ struct BookkeepingTests {
         #expect(table.slotIndices.isEmpty)
     }
 
-    @Test("only the last resets are remembered") func recentlyReset() {
+    @Test("only the most recent stream resets are retained") func recentlyReset() {
         var resets = RecentlyReset()
         for id in 1...300 { resets.insert(UInt32(id)) }
         #expect(!resets.contains(1) && !resets.contains(44))
         #expect(resets.contains(45) && resets.contains(300))
     }
 
-    @Test("a receive window is granted again in halves") func receiveWindow() {
+    @Test("a receive window is replenished once half of it is used") func receiveWindow() {
         var window = ReceiveWindow(100)
         var received: [Bool] = []
         var granted: [Int?] = []
@@ -78,7 +78,7 @@ struct BookkeepingTests {
         received.append(window.receive(1))
         #expect(received == [true, true, true, false])
         #expect(granted == [nil, 50])
-        // What the owner holds is not granted until it is given up.
+        // Bytes that the owner still holds are not granted again until they are consumed.
         granted = [
             window.replenish(held: 60), window.replenish(held: 50), window.replenish(held: 50),
             window.replenish(),
@@ -86,7 +86,7 @@ struct BookkeepingTests {
         #expect(granted == [nil, 50, nil, 50])
     }
 
-    @Test("a send window refuses to overflow and may become negative") func sendWindow() {
+    @Test("a send window rejects an overflow and may become negative") func sendWindow() {
         var window = SendWindow(65_535)
         let adjusted = [
             window.adjust(by: Int(Int32.max) - 65_535), window.adjust(by: 1),
@@ -107,7 +107,7 @@ struct BookkeepingTests {
         guarded.refill(nowNanoseconds: 1)
         #expect(takeAll() == 5)
         var taken = 0
-        // One second in steps that are no multiple of a token.
+        // Advance one second in steps that are shorter than the token interval.
         for step in 1...100 {
             guarded.refill(nowNanoseconds: 1 + UInt64(step) * 10_000_000)
             taken += takeAll()
@@ -117,7 +117,7 @@ struct BookkeepingTests {
         #expect(takeAll() == 5)
         guarded.credit()
         #expect(takeAll() == 1)
-        // A clock that steps back gives nothing.
+        // A clock that steps back yields no tokens.
         guarded.refill(nowNanoseconds: 5)
         #expect(takeAll() == 0)
     }

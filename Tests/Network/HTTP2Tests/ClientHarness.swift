@@ -2,9 +2,9 @@ import NIOCore
 
 @testable import HTTP2
 
-/// Drives a client core the way its handler does, with frames made by hand.
+/// Drives a `ClientCore` with hand-built frames, as its handler would.
 final class ClientHarness {
-    /// An event with its parts made comparable.
+    /// An `Equatable` mirror of `ClientCore.Event`.
     enum Event: Equatable {
         case message(tag: UInt64, [UInt8])
         case finished(tag: UInt64, ClientCore.Outcome)

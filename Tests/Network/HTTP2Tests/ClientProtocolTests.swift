@@ -4,7 +4,7 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("The client tells every way in which a call can end")
+@Suite("Call outcomes in the client core")
 struct ClientProtocolTests {
     private let head = TestFrame.headers(1, ResponseBlocks.head)
     private let trailersOK = TestFrame.headers(1, ResponseBlocks.trailersOK, end: true)
@@ -14,7 +14,7 @@ struct ClientProtocolTests {
         return error.reach
     }
 
-    @Test("the client begins with preface, SETTINGS without push and its window")
+    @Test("the client starts with the preface, SETTINGS that disable push, and a window update")
     func handshake() {
         let client = ClientHarness(handshake: false)
         let bytes = client.sentBytes()
@@ -28,7 +28,7 @@ struct ClientProtocolTests {
         #expect(client.canOpenStream)
     }
 
-    @Test("a unary call is HEADERS and one DATA frame, and its answer one message and OK")
+    @Test("a unary call sends HEADERS and one DATA frame, and receives one message and OK")
     func unary() {
         let client = ClientHarness()
         client.unary(tag: 7, [1, 2])
@@ -44,7 +44,8 @@ struct ClientProtocolTests {
         #expect(client.openStreams == 0)
     }
 
-    @Test("a status and its detail arrive, in trailers and alone") func statuses() {
+    @Test("the status and its detail are delivered from trailers and from Trailers-Only")
+    func statuses() {
         let status = GRPCStatus(.leaseNotFound)
         let detail: [(name: String, value: String)] = [("martlet-detail", "why: 100%")]
         let fields = [ResponseField(name: "martlet-detail", value: "why: 100%")]
@@ -63,7 +64,7 @@ struct ClientProtocolTests {
             ])
     }
 
-    @Test("an interim response is passed over") func interim() {
+    @Test("an interim response is skipped") func interim() {
         let client = ClientHarness()
         client.unary(tag: 1)
         client.feed(
@@ -75,7 +76,7 @@ struct ClientProtocolTests {
             ])
     }
 
-    @Test("an answer without a status is an error of unknown outcome") func noStatus() {
+    @Test("a response without a status fails with an unknown outcome") func noStatus() {
         let answers: [[TestFrame]] = [
             [.headers(1, ResponseBlocks.head, end: true)],
             [head, .data(1, [], end: true)],
@@ -94,7 +95,8 @@ struct ClientProtocolTests {
         }
     }
 
-    @Test("a refused stream is proven unprocessed, another reset is not") func resets() {
+    @Test("REFUSED_STREAM means unprocessed, and any other reset an unknown outcome") func resets()
+    {
         for (code, reached, status) in [
             (UInt32(7), GRPCCallError.Reach.neverSent, GRPCStatusCode.unavailable),
             (8, .outcomeUnknown, .canceled), (2, .outcomeUnknown, .internal),
@@ -111,7 +113,7 @@ struct ClientProtocolTests {
         }
     }
 
-    @Test("GOAWAY proves that later calls were not processed, and earlier ones go on")
+    @Test("GOAWAY fails later calls as unprocessed and lets earlier ones finish")
     func goAway() {
         let client = ClientHarness()
         for tag: UInt64 in 1...3 { client.unary(tag: tag) }
@@ -125,7 +127,7 @@ struct ClientProtocolTests {
         _ = client.takeEvents()
         client.feed(head, .data(1, grpcMessage([9])), trailersOK)
         #expect(client.events.last == .finished(tag: 1, .answered(.ok, trailers: [])))
-        // The server may lower the mark again (RFC 9113 section 6.8).
+        // A second GOAWAY may lower the last stream ID (RFC 9113 section 6.8).
         client.feed(TestFrame.goAway(1))
         #expect(reach(client.events) == .neverSent)
         #expect(client.openStreams == 0)
@@ -146,7 +148,8 @@ struct ClientProtocolTests {
         #expect(client.sent() == [.reset(1, 8)])
     }
 
-    @Test("a server that ends a streaming call early is told that we stop") func earlyEnd() {
+    @Test("the client resets its stream when the server ends a streaming call early")
+    func earlyEnd() {
         let client = ClientHarness()
         let stream = client.open(tag: 1)
         _ = client.sent()
@@ -157,7 +160,7 @@ struct ClientProtocolTests {
         #expect(!isSent)
     }
 
-    @Test("breaches by the server end the connection") func breaches() {
+    @Test("a protocol violation by the server ends the connection") func breaches() {
         let frames: [(TestFrame, UInt32)] = [
             (.headers(2, ResponseBlocks.head), 1), (.headers(3, ResponseBlocks.head), 1),
             (TestFrame(type: 5, flags: 4, stream: 1, payload: [0, 0, 0, 2]), 1),
@@ -178,7 +181,7 @@ struct ClientProtocolTests {
         #expect(reach(client.events) == .outcomeUnknown)
     }
 
-    @Test("what the reader does not take is not granted again") func backPressure() {
+    @Test("the stream window is replenished only for consumed messages") func backPressure() {
         var limits = HTTP2Limits()
         limits.streamReceiveWindowBytes = 1_000
         limits.connectionReceiveWindowBytes = 65_535
@@ -196,7 +199,7 @@ struct ClientProtocolTests {
         #expect(client.sent() == [.windowUpdate(1, 500)])
     }
 
-    @Test("stream ids end") func idsEnd() {
+    @Test("no stream can be opened once the stream IDs are exhausted") func idsEnd() {
         let client = ClientHarness()
         client.core.engine.nextLocalStreamID = HTTP2Constant.maximumStreamID
         let last = client.core.engine.openStream(tag: 1)

@@ -19,7 +19,7 @@ final class Conversation {
         client = ClientHarness(limits: limits, handshake: false)
     }
 
-    /// Moves a random piece in each direction; false when there was nothing to move.
+    /// Delivers a random number of bytes in each direction. Returns false if both pipes are empty.
     func step() -> Bool {
         toServer += client.sentBytes()
         toClient += server.sentBytes()
@@ -42,7 +42,7 @@ final class Conversation {
     }
 }
 
-@Suite("Our client and our server understand each other")
+@Suite("The client core and the server core interoperate")
 struct ConversationTests {
     private func echo(_ conversation: Conversation) {
         conversation.server.react = { server, event in
@@ -64,7 +64,7 @@ struct ConversationTests {
             StreamID(stream), GRPCStatus(.keyNotFound), trailers: [("martlet-detail", "x")])
     }
 
-    @Test("unary and streaming calls of every size, in random pieces", arguments: 1...8)
+    @Test("unary and streaming calls of any size survive random fragmentation", arguments: 1...8)
     func calls(seed: Int) {
         var limits = HTTP2Limits()
         limits.streamReceiveWindowBytes = 70_000
@@ -115,7 +115,7 @@ struct ConversationTests {
         #expect(conversation.server.unsentBytes == 0)
     }
 
-    /// Takes everything that the client has been given.
+    /// Consumes all messages delivered to the client, which reopens its windows.
     private func consume(_ conversation: Conversation) {
         for slot in conversation.client.core.engine.streams.slotIndices {
             let id = conversation.client.core.engine.streams[slot].id
@@ -126,7 +126,8 @@ struct ConversationTests {
         }
     }
 
-    @Test("a graceful end lets every call finish or proves it unprocessed") func gracefulEnd() {
+    @Test("in a graceful shutdown, every call either finishes or fails as unprocessed")
+    func gracefulEnd() {
         for seed in 1...20 {
             let conversation = Conversation(seed: UInt64(seed), limits: HTTP2Limits())
             echo(conversation)
@@ -161,9 +162,9 @@ struct ConversationTests {
     }
 }
 
-@Suite("Hostile conversations")
+@Suite("Fuzzing with mutated HTTP/2 traffic")
 struct FuzzTests {
-    /// A valid conversation as the bytes of its client.
+    /// Returns the bytes that a client sends in a valid conversation.
     private func recording(seed: UInt64) -> [UInt8] {
         let conversation = Conversation(seed: seed, limits: HTTP2Limits())
         var bytes: [UInt8] = []
@@ -188,7 +189,7 @@ struct FuzzTests {
         return bytes
     }
 
-    /// Changes bytes, and swaps, drops, repeats or cuts whole frames.
+    /// Mutates random bytes, and swaps, drops, repeats or truncates frames.
     private func mutate(_ bytes: [UInt8], _ generator: inout Seeded) -> [UInt8] {
         let preface = HTTP2Constant.preface.count
         var frames = TestFrame.parse(Array(bytes.dropFirst(preface)))
@@ -219,7 +220,7 @@ struct FuzzTests {
     }
 
     @Test(
-        "mutated clients never trap the server, and its memory stays bounded",
+        "mutated client traffic never crashes the server, and its memory stays bounded",
         arguments: 1...8)
     func server(seed: Int) {
         var generator = Seeded(seed: UInt64(seed) &* 77)
@@ -244,7 +245,7 @@ struct FuzzTests {
             while position < bytes.count {
                 let count = min(1 + generator.below(200), bytes.count - position)
                 server.feed(Array(bytes[position..<(position + count)]))
-                // What is sent must be frames, whatever came in.
+                // The output must parse as frames, whatever the input was.
                 _ = server.sent()
                 position += count
                 #expect(server.assemblyBytes <= 10_000)
@@ -257,7 +258,7 @@ struct FuzzTests {
         #expect(failed > 40 && failed < 400)
     }
 
-    /// The first event against the order that `GRPCService` promises.
+    /// Returns the first event that violates the order guaranteed by `GRPCService`.
     private func orderBreach(_ events: [ServerHarness.Event]) -> ServerHarness.Event? {
         var open: Set<UInt32> = []
         var ended: Set<UInt32> = []
@@ -279,7 +280,7 @@ struct FuzzTests {
         return nil
     }
 
-    @Test("the order check sees each kind of disorder") func orderCheck() {
+    @Test("the event order check detects each kind of violation") func orderCheck() {
         let start = ServerHarness.Event.request(1, path: "/", isEnd: false)
         let last = ServerHarness.Event.message(1, tag: 1_001, [], isLast: true)
         #expect(orderBreach([start, last, .cancelled(1, tag: 0), .failed(1)]) == nil)
@@ -292,7 +293,7 @@ struct FuzzTests {
         for events in disorders { #expect(orderBreach(events) != nil, "\(events)") }
     }
 
-    /// The sums agree with the streams.
+    /// Checks that the engine's byte totals equal the sums over its streams.
     private func checkCounts(_ server: ServerHarness) {
         var assembly = 0
         var unsent = 0
@@ -304,7 +305,7 @@ struct FuzzTests {
         #expect(server.unsentBytes == unsent)
     }
 
-    @Test("random bytes behind the preface never trap the server") func noise() {
+    @Test("random frames after the preface never crash the server") func noise() {
         var generator = Seeded(seed: 99)
         for _ in 0..<300 {
             let server = ServerHarness()
@@ -322,7 +323,7 @@ struct FuzzTests {
     }
 
     @Test(
-        "mutated servers never trap the client, and every call ends at most once",
+        "mutated server traffic never crashes the client, and every call ends at most once",
         arguments: 1...8)
     func client(seed: Int) {
         var generator = Seeded(seed: UInt64(seed) &* 131)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("Frames are cut from any fragmentation")
+@Suite("The frame reader")
 struct FrameReaderTests {
     private func read(_ reader: inout FrameReader) throws -> [TestFrame] {
         var frames: [TestFrame] = []
@@ -34,7 +34,9 @@ struct FrameReaderTests {
         }
     }
 
-    @Test("the largest frame passes and one byte more does not") func frameSize() throws {
+    @Test("a frame of the maximum size is accepted, and one byte more is rejected") func frameSize()
+        throws
+    {
         var reader = FrameReader(expectsPreface: false)
         let largest = TestFrame.data(1, Array(repeating: 0, count: 16_384))
         reader.append(ByteBuffer(bytes: largest.bytes))
@@ -43,7 +45,7 @@ struct FrameReaderTests {
         #expect(throws: HTTP2ConnectionError.self) { try read(&reader) }
     }
 
-    @Test("a wrong preface is refused at its first wrong byte") func preface() throws {
+    @Test("an invalid preface is rejected at its first wrong byte") func preface() throws {
         for place in HTTP2Constant.preface.indices {
             var bytes = Array(HTTP2Constant.preface[...place])
             var reader = FrameReader(expectsPreface: true)

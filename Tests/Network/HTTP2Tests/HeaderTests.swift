@@ -6,7 +6,7 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("Header blocks and what they mean")
+@Suite("Encoding and validation of header blocks")
 struct HeaderTests {
     // MARK: Encoding
 
@@ -26,7 +26,7 @@ struct HeaderTests {
         #expect(ResponseBlocks.trailers(.ok, extra: []) == ResponseBlocks.trailersOK)
     }
 
-    @Test("blocks with long and odd values decode to themselves") func longValues() {
+    @Test("literal values of boundary lengths survive encoding and decoding") func longValues() {
         for count in [0, 1, 126, 127, 128, 254, 255, 8_000] {
             var builder = HeaderBlockBuilder()
             let value = String(repeating: "v", count: count)
@@ -37,7 +37,7 @@ struct HeaderTests {
         }
     }
 
-    @Test("messages are percent-encoded and come back") func percentCoding() {
+    @Test("status messages survive percent encoding and decoding") func percentCoding() {
         let texts = ["", "plain text", "100%", "line\nfeed", "größer", "%41", "\u{7f}\u{0}"]
         for text in texts {
             let encoded = PercentCoding.encode(text)
@@ -50,7 +50,8 @@ struct HeaderTests {
         #expect(PercentCoding.encode(String(repeating: "x", count: 9_000)).count <= 4_096)
     }
 
-    @Test("a request block is the plain one plus what the call adds") func requestBlocks() {
+    @Test("a request block has the common fields plus the call's metadata and timeout")
+    func requestBlocks() {
         var blocks = RequestBlocks(authority: "h:1", isSecure: false, userAgent: "ua")
         let plain = blocks.block(path: "/a/B", metadata: [], timeoutNanoseconds: nil)
         #expect(
@@ -72,7 +73,8 @@ struct HeaderTests {
 
     // MARK: Timeouts
 
-    @Test("timeouts of every unit are read") func timeouts() {
+    @Test("grpc-timeout is parsed in every unit, and malformed values are rejected") func timeouts()
+    {
         #expect(GRPCTimeout.parse("1n") == 1)
         #expect(GRPCTimeout.parse("4999998u") == 4_999_998_000)
         #expect(GRPCTimeout.parse("5m") == 5_000_000)
@@ -86,17 +88,17 @@ struct HeaderTests {
         }
     }
 
-    @Test("timeouts are written rounded up, never down") func timeoutFormat() {
+    @Test("grpc-timeout is rounded up, never down") func timeoutFormat() {
         var generator = Seeded(seed: 2)
         for _ in 0..<2_000 {
             let nanoseconds = Int64(generator.next() >> UInt64(1 + generator.below(62)))
             guard let read = GRPCTimeout.parse(GRPCTimeout.format(nanoseconds: nanoseconds))
             else {
-                Issue.record("unreadable timeout for \(nanoseconds)")
+                Issue.record("unparsable timeout for \(nanoseconds)")
                 return
             }
             #expect(read >= nanoseconds)
-            // Eight digits: the error is below one part in a million once it is above a unit.
+            // With eight digits, the rounding error is at most one part in 100,000.
             #expect(read - max(nanoseconds, 1) <= max(nanoseconds / 100_000, 1))
         }
         #expect(GRPCTimeout.format(nanoseconds: -5) == "1n")
@@ -140,7 +142,7 @@ struct HeaderTests {
         #expect(bare.token == "t")
     }
 
-    @Test("token goes before authorization") func tokens() {
+    @Test("the token header takes precedence over authorization") func tokens() {
         guard case .accepted(let head, _) = verdict([("authorization", "a"), ("token", "t")])
         else {
             Issue.record("not accepted")
@@ -149,7 +151,8 @@ struct HeaderTests {
         #expect(head.token == "t")
     }
 
-    @Test("what we do not serve is refused with the status that says so") func refused() {
+    @Test("an unsupported request is rejected with the matching HTTP and gRPC status")
+    func refused() {
         let cases: [([(String, String)], Int, GRPCStatusCode)] = [
             ([(":method", "GET")], 405, .internal),
             ([("content-type", "application/json")], 415, .unknown),
@@ -161,7 +164,7 @@ struct HeaderTests {
         ]
         for (changes, httpStatus, code) in cases {
             guard case .refused(let seenHTTP, let status, let extra) = verdict(changes) else {
-                Issue.record("\(changes) was not refused")
+                Issue.record("\(changes) was not rejected")
                 continue
             }
             #expect(seenHTTP == httpStatus && status.code == code, "\(changes)")
@@ -181,7 +184,7 @@ struct HeaderTests {
         }
     }
 
-    @Test("heads that break HTTP/2's rules are malformed") func malformed() {
+    @Test("request heads that violate HTTP/2's rules are malformed") func malformed() {
         let broken: [[(String, String)]] = [
             [("-:method", "")], [("-:scheme", "")], [("-:path", "")], [(":path", "")],
             [(":path", "no/slash")], [(":status", "200")], [(":unknown", "x")],
@@ -222,14 +225,14 @@ struct HeaderTests {
         ResponseVerdict.parse(HPACKHeaders(fields), opening: opening)
     }
 
-    @Test("response heads, interim ones and trailers are told apart") func responses() {
+    @Test("response heads, interim responses and trailers are distinguished") func responses() {
         let type = ("content-type", "application/grpc")
         guard case .head = response([(":status", "200"), type]) else {
-            Issue.record("no head")
+            Issue.record("not parsed as a response head")
             return
         }
         guard case .interim = response([(":status", "103")]) else {
-            Issue.record("no interim")
+            Issue.record("not parsed as an interim response")
             return
         }
         guard
@@ -237,7 +240,7 @@ struct HeaderTests {
                 [("grpc-status", "9"), ("grpc-message", "a%20b"), ("martlet-detail", "d")],
                 opening: false)
         else {
-            Issue.record("no end")
+            Issue.record("not parsed as the end of the response")
             return
         }
         #expect(status == GRPCStatus(.failedPrecondition, "a b"))
@@ -252,7 +255,7 @@ struct HeaderTests {
         ]
         for (fields, opening, code) in ends {
             guard case .end(let status, _) = response(fields, opening: opening) else {
-                Issue.record("\(fields) is no end")
+                Issue.record("\(fields) does not end the response")
                 continue
             }
             #expect(status.code == code, "\(fields)")
@@ -269,9 +272,9 @@ struct HeaderTests {
         }
     }
 
-    // MARK: The remembering decoder
+    // MARK: Header cache
 
-    @Test("remembered blocks are forgotten when the table changes") func memory() throws {
+    @Test("the header cache is cleared when the dynamic table changes") func memory() throws {
         var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
         var parses = 0
         var decoder = HeaderDecoder<[String]>(maximumHeaderListBytes: 16_384) { fields, _ in
@@ -284,7 +287,8 @@ struct HeaderTests {
             return try decoder.decode(
                 Array(buffer: buffer), 0..<buffer.readableBytes, opening: true)
         }
-        // The first block fills the table, the second is all indices, the third is remembered.
+        // The first block fills the table, the second has only indices, and the third hits the
+        // cache.
         #expect(try decode([("a", "1"), ("b", "2")]) == ["1", "2"])
         #expect(try decode([("a", "1"), ("b", "2")]) == ["1", "2"])
         #expect(parses == 2)
@@ -296,7 +300,9 @@ struct HeaderTests {
         #expect(try decode([("a", "1"), ("b", "2")]) == ["1", "2"])
     }
 
-    @Test("first blocks and trailers with the same bytes are not mixed up") func opening() throws {
+    @Test("the cache distinguishes opening blocks from trailers with the same bytes") func opening()
+        throws
+    {
         var decoder = HeaderDecoder<Bool>(maximumHeaderListBytes: 16_384) { _, opening in opening }
         var builder = HeaderBlockBuilder()
         builder.append("x", "y")
@@ -306,7 +312,8 @@ struct HeaderTests {
         }
     }
 
-    @Test("random conversations decode as without memory") func randomConversations() throws {
+    @Test("the cache never changes the decoded result of random header blocks")
+    func randomConversations() throws {
         var generator = Seeded(seed: 3)
         for _ in 0..<20 {
             var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
@@ -327,7 +334,7 @@ struct HeaderTests {
         }
     }
 
-    @Test("the scan sees every kind of change and every malformed block") func scan() {
+    @Test("the scan detects every table change and every malformed block") func scan() {
         #expect(!HeaderBlockScan.changesTable([]))
         #expect(!HeaderBlockScan.changesTable([0x82, 0xbe]))
         #expect(HeaderBlockScan.changesTable([0x82, 0x41, 1, 65]))

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HTTP2
 
-/// Behaves by the path of the request.
+/// A test service whose behaviour depends on the request's path.
 private final class PathService: GRPCService {
     private var paths: [ObjectIdentifier: [StreamID: String]] = [:]
     private var sources: [StreamID: Int] = [:]
@@ -71,7 +71,7 @@ private final class PathService: GRPCService {
         fill(stream, connection)
     }
 
-    /// An endless answer that respects back-pressure.
+    /// Produces an endless response that respects backpressure.
     private func fill(_ stream: StreamID, _ connection: GRPCServerConnection) {
         while let sent = sources[stream], connection.unsentBytes(stream) < 100_000 {
             sources[stream] = sent + 1
@@ -141,7 +141,8 @@ struct LoopbackTests {
         }
     }
 
-    @Test("many unary calls at once, small and large") func unary() async throws {
+    @Test("many concurrent unary calls of small and large sizes succeed") func unary() async throws
+    {
         try await withConnection { connection in
             try await withThrowingTaskGroup { group in
                 for index in 0..<300 {
@@ -158,7 +159,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("an error brings status and detail") func status() async throws {
+    @Test("a failed call delivers the server's status and detail") func status() async throws {
         try await withConnection { connection in
             let error = await failure { () async throws(GRPCCallError) in
                 _ = try await connection.unary(GRPCRequest(path: "/error"), [1])
@@ -203,7 +204,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("a deadline that passes ends the call with unknown outcome") func deadline()
+    @Test("an expired deadline ends the call with an unknown outcome") func deadline()
         async throws
     {
         try await withConnection { connection in
@@ -218,14 +219,14 @@ struct LoopbackTests {
         }
     }
 
-    @Test("cancelling the task gives a unary call up") func cancelUnary() async throws {
+    @Test("cancelling the task cancels a unary call") func cancelUnary() async throws {
         try await withConnection { connection in
             let task = Task {
                 await failure { () async throws(GRPCCallError) in
                     _ = try await connection.unary(GRPCRequest(path: "/silent"), [1])
                 }
             }
-            // The call is under way by then; the one below is given up before it is.
+            // Wait until this call is in progress. The next one is cancelled before it starts.
             try await Task.sleep(for: .milliseconds(30))
             task.cancel()
             #expect(await task.value?.status.code == .canceled)
@@ -276,17 +277,18 @@ struct LoopbackTests {
         }
     }
 
-    @Test("an endless answer waits for its reader") func receiveBackPressure() async throws {
+    @Test("an endless response is throttled by its reader") func receiveBackPressure() async throws
+    {
         var configuration = GRPCClientConfiguration(authority: "localhost")
         configuration.limits.streamReceiveWindowBytes = 200_000
         try await withConnection(configuration: configuration) { connection in
             let stream = connection.openStream(GRPCRequest(path: "/source"))
             let first = try await stream.receive()
             #expect(first?.prefix(4) == [0, 0, 0, 0])
-            // Time for a source that nothing bounds to send too much.
+            // Give an unthrottled source time to send too much.
             try await Task.sleep(for: .milliseconds(100))
-            // The client's window and the server's queue bound what is under way, besides what
-            // the sockets' buffers hold.
+            // Apart from the socket buffers, the client's window and the server's queue bound the
+            // data in flight.
             let sent = try await connection.unary(GRPCRequest(path: "/progress"), [])
             #expect(word(sent[...]) <= 32)
             for index in 1..<500 {
@@ -303,7 +305,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("a small window is granted again as it is read") func smallWindow() async throws {
+    @Test("a small window is replenished as messages are read") func smallWindow() async throws {
         var configuration = GRPCClientConfiguration(authority: "localhost")
         configuration.limits.streamReceiveWindowBytes = 30_000
         try await withConnection(configuration: configuration) { connection in
@@ -316,7 +318,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("a call that is given up makes room for one that waits") func waitingBehindCancelled()
+    @Test("cancelling a call frees its stream for a queued call") func waitingBehindCancelled()
         async throws
     {
         var limits = HTTP2Limits()
@@ -325,7 +327,7 @@ struct LoopbackTests {
             _ = try await connection.unary(GRPCRequest(path: "/echo"), [0])
             let silent = connection.openStream(GRPCRequest(path: "/silent"))
             async let answer = connection.unary(GRPCRequest(path: "/echo"), [5])
-            // Both calls are under way by then.
+            // Wait until both calls have started.
             try await Task.sleep(for: .milliseconds(30))
             silent.cancel()
             let message = try await answer
@@ -333,13 +335,13 @@ struct LoopbackTests {
         }
     }
 
-    @Test("calls beyond the server's stream limit wait their turn") func streamLimit()
+    @Test("calls beyond the server's stream limit are queued") func streamLimit()
         async throws
     {
         var limits = HTTP2Limits()
         limits.maximumConcurrentStreams = 3
         try await withConnection(serverLimits: limits) { connection in
-            // Until the server's SETTINGS arrive there is no limit to know of.
+            // The limit is unknown until the server's SETTINGS arrive.
             _ = try await connection.unary(GRPCRequest(path: "/echo"), [0])
             try await withThrowingTaskGroup { group in
                 for index in 0..<100 {
@@ -354,7 +356,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("a lost connection leaves sent calls open and proves later ones unsent")
+    @Test("a lost connection gives sent calls an unknown outcome and fails later ones as unsent")
     func lostConnection() async throws {
         try await withConnection { connection in
             let stream = connection.openStream(GRPCRequest(path: "/stream"))
@@ -375,7 +377,7 @@ struct LoopbackTests {
         }
     }
 
-    @Test("a server that shuts down finishes what runs and takes nothing new") func drain()
+    @Test("a server that shuts down finishes open calls and rejects new ones") func drain()
         async throws
     {
         try await withConnection { connection in
@@ -383,7 +385,7 @@ struct LoopbackTests {
             try await stream.send([1])
             #expect(try await stream.receive() == [1])
             let trigger = connection.openStream(GRPCRequest(path: "/shutdown"))
-            // The client knows of the shutdown by then.
+            // Wait until the client has received the GOAWAY.
             try await Task.sleep(for: .milliseconds(100))
             let refused = await failure { () async throws(GRPCCallError) in
                 _ = try await connection.unary(GRPCRequest(path: "/echo"), [1])
@@ -416,7 +418,8 @@ struct LoopbackTests {
         }
     }
 
-    @Test("a server that does not answer keepalive PINGs is given up") func keepalive()
+    @Test("the connection is closed if the server does not acknowledge keepalive PINGs")
+    func keepalive()
         async throws
     {
         let group = MultiThreadedEventLoopGroup.singleton
@@ -429,23 +432,24 @@ struct LoopbackTests {
         let error = await failure { () async throws(GRPCCallError) in
             _ = try await connection.unary(GRPCRequest(path: "/echo"), [1])
         }
-        // Whether the call was made before or after that depends on the machine's load.
-        #expect(error?.status.message == "the server does not answer")
+        // Depending on the machine's load, the call starts before or after the connection closes.
+        #expect(error?.status.message == "the server does not respond")
         try await silent.close()
 
-        // One that answers stays. It has longer to answer, for the machine may be busy.
+        // A responsive server stays connected. Its timeout is longer because the machine may be
+        // busy.
         let patient = GRPCClientConfiguration(
             authority: "localhost", keepaliveIntervalNanoseconds: 30_000_000,
             keepaliveTimeoutNanoseconds: 300_000_000)
         try await withConnection(configuration: patient) { connection in
-            // Long enough for a silent one to be given up.
+            // This is long enough for an unresponsive server to time out.
             try await Task.sleep(for: .milliseconds(500))
             let answer = try await connection.unary(GRPCRequest(path: "/echo"), [2])
             #expect(answer == [2])
         }
     }
 
-    @Test("a connection that never comes up proves its calls unsent") func refusedConnection()
+    @Test("calls on a connection that is never established fail as unsent") func refusedConnection()
         async throws
     {
         let group = MultiThreadedEventLoopGroup.singleton

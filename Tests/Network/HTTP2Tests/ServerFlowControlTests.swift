@@ -4,13 +4,13 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("The server sends within windows, turns and bounds")
+@Suite("Server flow control")
 struct ServerFlowControlTests {
     private func dataBytes(_ frames: [TestFrame], _ stream: UInt32) -> [UInt8] {
         frames.filter { $0.type == 0 && $0.stream == stream }.flatMap(\.payload)
     }
 
-    @Test("a stream's window is used to the last byte and no further") func streamWindow() {
+    @Test("the server sends exactly as much as the stream's window allows") func streamWindow() {
         let server = ServerHarness()
         server.feed(TestFrame.settings([(4, 10)]))
         server.open(1, end: true)
@@ -27,7 +27,7 @@ struct ServerFlowControlTests {
         server.feed(TestFrame.windowUpdate(1, 1))
         seen += dataBytes(server.sent(), 1)
         #expect(seen.count == 11)
-        // A larger initial window counts for open streams too.
+        // A larger initial window also applies to open streams.
         server.feed(TestFrame.settings([(4, 30)]))
         seen += dataBytes(server.sent(), 1)
         #expect(seen.count == 31)
@@ -43,7 +43,7 @@ struct ServerFlowControlTests {
         #expect(server.unsentBytes == 0)
     }
 
-    @Test("the connection's window is shared in turns") func connectionWindow() {
+    @Test("streams share the connection's window round-robin") func connectionWindow() {
         let server = ServerHarness()
         server.feed(TestFrame.settings([(4, 1_000_000)]))
         for stream: UInt32 in [1, 3, 5] { server.open(stream, end: true) }
@@ -65,7 +65,7 @@ struct ServerFlowControlTests {
         }
     }
 
-    @Test("larger frames are used when the client allows them, to a bound") func frameSize() {
+    @Test("larger frames are used when the client allows them, up to 64 KiB") func frameSize() {
         let server = ServerHarness()
         server.feed(
             TestFrame.settings([(4, 1_000_000), (5, 1_000_000)]), .windowUpdate(0, 1_000_000))
@@ -76,7 +76,7 @@ struct ServerFlowControlTests {
         #expect(sizes == [65_536, 65_536, 65_536, 3_397])
     }
 
-    @Test("while the socket is full DATA waits, and answers keep their order") func writability() {
+    @Test("DATA is queued while the socket is full, and is then sent in order") func writability() {
         let server = ServerHarness()
         server.open(1)
         server.core.engine.isWritable = false
@@ -93,7 +93,7 @@ struct ServerFlowControlTests {
         #expect(sent.map(\.type) == [0, 1, 3])
     }
 
-    @Test("one batch is bounded, and the rest goes with the next") func batchBound() {
+    @Test("a write batch is bounded, and the rest follows in later batches") func batchBound() {
         var limits = HTTP2Limits()
         limits.outboundBatchBytes = 50_000
         let server = ServerHarness(limits: limits)
@@ -107,7 +107,8 @@ struct ServerFlowControlTests {
         #expect(dataBytes(server.sent(), 1).count == 100 * 5_005)
     }
 
-    @Test("a long queue that becomes short is reported once") func drained() {
+    @Test("a stream is reported as drained once, when its backlog falls to the threshold")
+    func drained() {
         var limits = HTTP2Limits()
         limits.drainedBytes = 1_000
         let server = ServerHarness(limits: limits)
@@ -121,14 +122,14 @@ struct ServerFlowControlTests {
         #expect(server.takeEvents() == [.drained(1, tag: 1_001)])
         server.feed(TestFrame.windowUpdate(1, 500))
         #expect(server.takeEvents().isEmpty)
-        // A queue that was never long is not worth a word.
+        // A backlog that never exceeded the threshold is not reported.
         server.feed(TestFrame.windowUpdate(1, 500))
         server.core.sendMessage(StreamID(1)) { $0.writeRepeatingByte(1, count: 900) }
         server.feed(TestFrame.windowUpdate(1, 1_000_000))
         #expect(server.takeEvents().isEmpty)
     }
 
-    @Test("a reset frees what was unsent") func resetFrees() {
+    @Test("a reset frees the stream's unsent bytes") func resetFrees() {
         let server = ServerHarness()
         server.feed(TestFrame.settings([(4, 0)]))
         server.open(1)
@@ -140,7 +141,7 @@ struct ServerFlowControlTests {
         #expect(server.sent().allSatisfy { $0.type != 0 })
     }
 
-    @Test("random windows never change what arrives") func randomWindows() {
+    @Test("random window updates never change the delivered bytes") func randomWindows() {
         var generator = Seeded(seed: 5)
         for _ in 0..<30 {
             let server = ServerHarness()

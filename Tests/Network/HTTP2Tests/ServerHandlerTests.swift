@@ -6,7 +6,7 @@ import Testing
 
 @testable import HTTP2
 
-/// Records what it is called with and answers as it is told.
+/// Records the events that it receives, and responds through closures that the test sets.
 final class RecordingService: GRPCService {
     var log: [String] = []
     var connections: [GRPCServerConnection] = []
@@ -78,7 +78,7 @@ private final class ReadCounter: ChannelOutboundHandler {
     }
 }
 
-@Suite("The server's handler batches, holds back and cleans up")
+@Suite("Batching, backpressure and shutdown in the server handler")
 struct ServerHandlerTests {
     private let service = RecordingService()
 
@@ -112,7 +112,8 @@ struct ServerHandlerTests {
         [.headers(stream, hpackBlock(requestFields)), .data(stream, grpcMessage([1]), end: true)]
     }
 
-    @Test("all answers of one read leave in one write, behind the batch call") func oneWrite()
+    @Test("all responses to one read are sent in one write, after readBatchComplete")
+    func oneWrite()
         throws
     {
         let channel = try connect()
@@ -134,7 +135,9 @@ struct ServerHandlerTests {
         #expect(sent[0].count == 9)
     }
 
-    @Test("a request finished at its start is not heard of again") func finishedAtStart() throws {
+    @Test("a request finished in requestStarted gets no further events") func finishedAtStart()
+        throws
+    {
         let channel = try connect()
         try handshake(channel)
         service.onStart = { stream, connection in
@@ -145,7 +148,8 @@ struct ServerHandlerTests {
         #expect(service.connections[0].openStreamCount == 0)
     }
 
-    @Test("answers given later leave with their flush") func laterAnswers() throws {
+    @Test("responses produced outside a read are sent at the next flush") func laterAnswers() throws
+    {
         let channel = try connect()
         try handshake(channel)
         try read(channel, request(1) + request(3))
@@ -160,7 +164,7 @@ struct ServerHandlerTests {
         #expect(connection.openStreamCount == 0)
     }
 
-    @Test("flooding connections are read one per turn, and others at once")
+    @Test("flooding connections are read one per turn, and others immediately")
     func readRotation() throws {
         let (loop, rotation) = (EmbeddedEventLoop(), ReadRotation(floodMessages: 2))
         let counters = [ReadCounter(), ReadCounter(), ReadCounter()]
@@ -181,7 +185,7 @@ struct ServerHandlerTests {
         }
     }
 
-    @Test("nothing is read while the socket takes nothing, and it goes on behind that")
+    @Test("reading pauses while the socket is unwritable, and resumes afterwards")
     func readBackPressure() throws {
         let counter = ReadCounter()
         let channel = EmbeddedChannel()
@@ -209,7 +213,7 @@ struct ServerHandlerTests {
         #expect(try writes(channel).flatMap { $0 }.map(\.type) == [0, 1])
     }
 
-    @Test("a drained stream may be refilled from the call that says so") func refill() throws {
+    @Test("a stream can be refilled from within streamDrained") func refill() throws {
         let channel = try connect()
         try handshake(channel)
         try read(channel, [.headers(1, hpackBlock(requestFields))])
@@ -231,12 +235,12 @@ struct ServerHandlerTests {
         #expect(rounds == 5)
         let frames = try writes(channel).flatMap { $0 }
         let dataBytes = frames.filter { $0.type == 0 }.map(\.payload.count).reduce(0, +)
-        // Four refills, the fifth call finishes.
+        // The first four callbacks refill the stream, and the fifth finishes it.
         #expect(dataBytes == 5 * 100_005)
         #expect(frames.suffix(2).map(\.type) == [1, 3])
     }
 
-    @Test("a broken connection says why and is closed") func protocolError() throws {
+    @Test("a protocol error sends GOAWAY and closes the connection") func protocolError() throws {
         let channel = try connect()
         try handshake(channel)
         try read(channel, [.windowUpdate(0, 0)])
@@ -248,7 +252,8 @@ struct ServerHandlerTests {
         #expect(service.takeLog().last == "closed")
     }
 
-    @Test("a graceful end closes when the last stream has ended") func gracefulEnd() throws {
+    @Test("a graceful shutdown closes the connection after the last stream has ended")
+    func gracefulEnd() throws {
         let channel = try connect()
         try handshake(channel)
         try read(channel, request(1))
@@ -265,7 +270,7 @@ struct ServerHandlerTests {
         #expect(!channel.isActive && !connection.isOpen)
     }
 
-    @Test("when the client goes, the service is told once, and late answers do nothing")
+    @Test("a disconnect is reported to the service once, and later responses are ignored")
     func disconnect() throws {
         let channel = try connect()
         try handshake(channel)
@@ -280,7 +285,8 @@ struct ServerHandlerTests {
         #expect(!connection.isOpen)
     }
 
-    @Test("a service that closes during a batch gets nothing more of it") func closeInBatch()
+    @Test("a service that closes the connection during a batch gets no more of its events")
+    func closeInBatch()
         throws
     {
         let channel = try connect()
@@ -319,7 +325,7 @@ struct ProtocolSnifferTests {
         return (channel, service, web)
     }
 
-    @Test("the preface leads to gRPC, however it is cut") func http2() throws {
+    @Test("the HTTP/2 preface selects gRPC, however it is fragmented") func http2() throws {
         let bytes =
             HTTP2Constant.preface + TestFrame.settings().bytes
             + TestFrame.headers(1, hpackBlock(requestFields), end: true).bytes
@@ -333,7 +339,7 @@ struct ProtocolSnifferTests {
         }
     }
 
-    @Test("everything else leads to HTTP/1.1, however it is cut") func http1() throws {
+    @Test("any other input selects HTTP/1.1, however it is fragmented") func http1() throws {
         for text in ["GET /health HTTP/1.1\r\nhost: x\r\n\r\n", "PUT /health HTTP/1.1\r\n\r\n"] {
             for split in [1, 2, 10, text.utf8.count] {
                 let (channel, service, web) = try connect()
@@ -345,7 +351,8 @@ struct ProtocolSnifferTests {
         }
     }
 
-    @Test("a failing configuration closes the connection") func failure() throws {
+    @Test("the connection is closed if configuring the chosen protocol fails") func failure() throws
+    {
         struct Refusal: Error {}
         let channel = EmbeddedChannel(
             handler: ProtocolSniffer(

@@ -4,13 +4,13 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("The server takes gRPC messages in any shape and answers them")
+@Suite("Request messages and responses in the server core")
 struct ServerMessageTests {
     private func messages(_ events: [ServerHarness.Event]) -> [[UInt8]] {
         events.compactMap { if case .message(_, _, let bytes, _) = $0 { bytes } else { nil } }
     }
 
-    @Test("a message cut into DATA frames at any byte arrives whole") func fragmentation() {
+    @Test("a message split into DATA frames at any byte is reassembled") func fragmentation() {
         let message = Array("a message of some length".utf8)
         let bytes = grpcMessage(message)
         for first in 0...bytes.count {
@@ -35,7 +35,7 @@ struct ServerMessageTests {
         }
     }
 
-    @Test("several messages in one frame come one by one") func severalMessages() {
+    @Test("several messages in one frame are delivered one by one") func severalMessages() {
         let server = ServerHarness()
         server.open(1)
         let parts: [[UInt8]] = [[1], [], [2, 3], Array(repeating: 4, count: 900)]
@@ -45,7 +45,7 @@ struct ServerMessageTests {
             server.events.last == .message(1, tag: 1_001, parts[3], isLast: true))
     }
 
-    @Test("an end without a message, in HEADERS, DATA or trailers") func ends() {
+    @Test("a request can end without a message, in HEADERS, DATA or trailers") func ends() {
         let server = ServerHarness()
         server.open(1, end: true)
         server.open(3)
@@ -60,7 +60,7 @@ struct ServerMessageTests {
             ])
     }
 
-    @Test("streams do not disturb each other") func interleaving() {
+    @Test("messages on interleaved streams are reassembled independently") func interleaving() {
         let server = ServerHarness()
         server.open(1)
         server.open(3)
@@ -72,7 +72,7 @@ struct ServerMessageTests {
         #expect(messages(server.events) == [[1, 1, 1, 1], [3, 3]])
     }
 
-    /// Feeds one bad body; returns the status the client is told.
+    /// Sends one invalid body, and returns the status that the client receives.
     private func status(
         of body: [TestFrame], limits: HTTP2Limits = HTTP2Limits()
     ) -> (code: String?, message: String?, frames: [TestFrame], events: [ServerHarness.Event]) {
@@ -84,7 +84,7 @@ struct ServerMessageTests {
         return (fields["grpc-status"], fields["grpc-message"], sent, server.events)
     }
 
-    @Test("what cannot be taken is answered with grpc-go's status") func violations() {
+    @Test("an invalid message is rejected with grpc-go's status") func violations() {
         var limits = HTTP2Limits()
         limits.maximumMessageBytes = 10
         let large = status(of: [.data(1, [0, 0, 0, 0, 11])], limits: limits)
@@ -110,7 +110,7 @@ struct ServerMessageTests {
         #expect(status(of: [.data(1, [0, 0, 0]), trailers]).message == "unexpected EOF")
     }
 
-    @Test("bytes of incomplete messages are bounded over all streams") func assemblyBound() {
+    @Test("the total size of incomplete messages is bounded across streams") func assemblyBound() {
         var limits = HTTP2Limits()
         limits.maximumAssemblyBytes = 1_000
         let server = ServerHarness(limits: limits)
@@ -141,7 +141,7 @@ struct ServerMessageTests {
         #expect(messages(server.events) == [[1, 2]])
     }
 
-    @Test("a large message passes though it is larger than the stream's window")
+    @Test("a message larger than the stream's window is received")
     func largeMessage() {
         var limits = HTTP2Limits()
         limits.streamReceiveWindowBytes = 65_535
@@ -156,7 +156,7 @@ struct ServerMessageTests {
         while position < bytes.count {
             let count = min(16_384, bytes.count - position, granted, connectionGranted)
             guard count > 0 else {
-                Issue.record("the server stopped granting at \(position)")
+                Issue.record("the server stopped replenishing its window at \(position)")
                 return
             }
             let next = position + count
@@ -176,9 +176,9 @@ struct ServerMessageTests {
         #expect(messages(server.events) == [message])
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    @Test("a unary answer is head, message and trailers") func unaryAnswer() {
+    @Test("a unary response consists of headers, one message and trailers") func unaryAnswer() {
         let server = ServerHarness()
         server.react = { harness, event in
             guard case .message(let id, _, let message, _) = event else { return }
@@ -196,7 +196,8 @@ struct ServerMessageTests {
         #expect(server.openStreams == 0)
     }
 
-    @Test("an error is one block, with the detail as a trailer") func errorAnswer() {
+    @Test("an error response is one header block, with the detail as a trailer") func errorAnswer()
+    {
         let server = ServerHarness()
         server.open(1, end: true)
         server.core.finish(
@@ -211,18 +212,19 @@ struct ServerMessageTests {
             ])
     }
 
-    @Test("an answer before the request's end tells the client to stop") func earlyAnswer() {
+    @Test("a response that ends before its request resets the stream") func earlyAnswer() {
         let server = ServerHarness()
         server.open(1)
         server.core.finish(StreamID(1), GRPCStatus(.unavailable, "x"), trailers: [])
         #expect(server.sent().map(\.type) == [1, 3])
-        // What was on its way is ignored, and the connection's window is granted again.
+        // DATA that was already in flight is ignored.
         server.feed(TestFrame.data(1, grpcMessage([1]), end: true))
         #expect(server.takeEvents().count == 1)
         #expect(server.sent().isEmpty)
     }
 
-    @Test("refused requests are answered and forgotten") func refusedRequests() {
+    @Test("a rejected request gets an error response and never reaches the service")
+    func refusedRequests() {
         let server = ServerHarness()
         server.open(1, fields: requestFields([("content-type", "text/plain")]))
         server.feed(TestFrame.data(1, [1, 2, 3], end: true))
@@ -232,7 +234,7 @@ struct ServerMessageTests {
         #expect(server.events.isEmpty && server.openStreams == 0)
     }
 
-    @Test("metadata above the limit refuses its stream, and others go on") func largeMetadata() {
+    @Test("oversized metadata fails only its own stream") func largeMetadata() {
         let server = ServerHarness()
         server.open(1)
         let fields = Array(repeatElement(("x", String(repeating: "v", count: 1_000)), count: 70))
@@ -256,14 +258,14 @@ struct ServerMessageTests {
         #expect(server.heads.count == 2)
     }
 
-    /// 40 times "compressed ", as gzip makes it.
+    /// The gzip compression of "compressed " repeated 40 times.
     private static let compressed: [UInt8] = [
         0x1f, 0x8b, 0x08, 0x00, 0x00, 0x00, 0x00, 0x00, 0x02, 0xff, 0x4b, 0xce, 0xcf, 0x2d, 0x28,
         0x4a, 0x2d, 0x2e, 0x4e, 0x4d, 0x51, 0x48, 0x1e, 0x65, 0x0e, 0x1d, 0x26, 0x00, 0x8d, 0x80,
         0xbf, 0xce, 0xb8, 0x01, 0x00, 0x00,
     ]
 
-    @Test("compressed messages come as what they were; plain ones may stand between")
+    @Test("compressed messages are decompressed, and may be mixed with uncompressed ones")
     func compressedMessages() {
         let server = ServerHarness()
         server.open(1, fields: requestFields([("grpc-encoding", "gzip")]))
@@ -275,7 +277,7 @@ struct ServerMessageTests {
         #expect(server.assemblyBytes == 0)
     }
 
-    @Test("one that is damaged, cut, too large when taken apart, or not announced ends its stream")
+    @Test("a corrupt, truncated, oversized or unannounced compressed message ends its stream")
     func badCompression() {
         var damaged = Self.compressed
         damaged[20] ^= 1
@@ -297,7 +299,7 @@ struct ServerMessageTests {
         }
     }
 
-    @Test("answers on streams that are gone are dropped") func goneStreams() {
+    @Test("responses on closed streams are dropped") func goneStreams() {
         let server = ServerHarness()
         server.open(1)
         server.feed(TestFrame.reset(1, 8))
@@ -308,7 +310,7 @@ struct ServerMessageTests {
         #expect(server.sent().isEmpty)
     }
 
-    @Test("nothing can be sent behind the end") func afterTheEnd() {
+    @Test("nothing can be sent after a response has been finished") func afterTheEnd() {
         let server = ServerHarness()
         server.open(1)
         server.core.sendMessage(StreamID(1)) { $0.writeRepeatingByte(1, count: 100_000) }
@@ -320,10 +322,11 @@ struct ServerMessageTests {
         #expect(sent.count { $0.type == 1 } == 2)
     }
 
-    @Test("the service hears nothing of a stream that it has finished") func silenceAfterFinish() {
+    @Test("the service gets no events for a stream that it has finished") func silenceAfterFinish()
+    {
         let server = ServerHarness()
         server.open(1)
-        // Its bytes wait for the window, so the stream itself is still there.
+        // The response waits for the window, so the stream is still open.
         server.core.sendMessage(StreamID(1)) { $0.writeRepeatingByte(1, count: 100_000) }
         server.core.finish(StreamID(1), .ok, trailers: [])
         _ = server.takeEvents()

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HTTP2
 
-@Suite("A message that comes in pieces")
+@Suite("Response messages sent in pieces")
 struct ServerPieceTests {
     private let message = Array(UInt8(0)..<40)
 
@@ -13,7 +13,7 @@ struct ServerPieceTests {
         frames.filter { $0.type == 0 }.flatMap(\.payload)
     }
 
-    /// A server whose answer on stream 1 has begun, and nothing of which may be sent.
+    /// Returns a server that has begun a message on stream 1, whose send window is zero.
     private func begun(byteCount: Int, limits: HTTP2Limits = HTTP2Limits()) -> ServerHarness {
         let server = ServerHarness(limits: limits)
         server.feed(TestFrame.settings([(4, 0)]))
@@ -30,7 +30,7 @@ struct ServerPieceTests {
         server.core.engine.continueMessage(StreamID(1), bytes)
     }
 
-    @Test("leaves byte by byte through a window of one, its trailers behind it")
+    @Test("a message is sent byte by byte through a one-byte window, followed by its trailers")
     func windowOfOne() {
         let server = begun(byteCount: message.count)
         var sent: [TestFrame] = []
@@ -52,7 +52,7 @@ struct ServerPieceTests {
         #expect(server.unsentBytes == 0)
     }
 
-    @Test("may be empty")
+    @Test("a message begun in pieces may be empty")
     func empty() {
         let server = begun(byteCount: 0)
         server.core.finish(StreamID(1), .ok, trailers: [])
@@ -62,7 +62,7 @@ struct ServerPieceTests {
         #expect(sent.last == .headers(1, ResponseBlocks.trailersOK, end: true))
     }
 
-    @Test("is pulled by the client: each drained queue brings the next piece, however windows move")
+    @Test("the client paces a message: each drain triggers the next piece, under random windows")
     func pulled() {
         var generator = Seeded(seed: 11)
         for round in 0..<20 {
@@ -73,7 +73,7 @@ struct ServerPieceTests {
             var rest = whole[...]
             var most = 0
             func proceed() {
-                // A piece that leaves at once drains nothing: the next one may follow it.
+                // A piece that is sent immediately causes no drain event, so keep sending.
                 while server.core.engine.streams.count > 0, server.unsentBytes <= 100 {
                     if rest.isEmpty {
                         return server.core.finish(StreamID(1), .ok, trailers: [])
@@ -95,11 +95,11 @@ struct ServerPieceTests {
                 sent += server.sent()
             }
             #expect(dataBytes(sent) == grpcMessage(whole), "round \(round)")
-            #expect(most <= 1_100, "no more than a piece waits above the low-water mark")
+            #expect(most <= 1_100, "at most one piece may be queued above the low watermark")
         }
     }
 
-    @Test("is forgotten with its stream")
+    @Test("a stream reset discards the partial message")
     func reset() {
         let server = begun(byteCount: 40)
         send(Array(message.prefix(20)), on: server)
@@ -111,7 +111,7 @@ struct ServerPieceTests {
         server.core.finish(StreamID(1), .ok, trailers: [])
         server.feed(TestFrame.windowUpdate(0, 100))
         #expect(server.sent().isEmpty)
-        // The slot's next stream owes nothing.
+        // The next stream in the same slot inherits no unfinished message.
         server.open(3, end: true)
         server.send(3, [])
         server.core.finish(StreamID(3), .ok, trailers: [])
@@ -120,7 +120,7 @@ struct ServerPieceTests {
     }
 
     @Test(
-        "can't be followed by a status before its end: the stream is reset",
+        "an error in the middle of a message resets the stream",
         arguments: [
             (.resourceExhausted, 11), (.deadlineExceeded, 8), (.outOfRange, 2),
         ] as [(GRPCStatusCode, UInt32)])
@@ -134,20 +134,20 @@ struct ServerPieceTests {
         #expect(server.unsentBytes == 0)
     }
 
-    @Test("whose client breaks the protocol meanwhile is cut off without a status")
+    @Test("a client's protocol violation during a message resets the stream without a status")
     func violation() {
         let server = ServerHarness()
         server.open(1)
         server.core.beginMessage(StreamID(1), byteCount: 40)
         _ = server.sent()
         _ = server.takeEvents()
-        // No such message flag.
+        // 7 is not a valid compressed flag.
         server.feed(TestFrame.data(1, grpcMessage([1], flag: 7)))
         #expect(server.takeEvents() == [.cancelled(1, tag: 1_001)])
         #expect(server.sent().map(\.type) == [3])
     }
 
-    @Test("goes on to its end after GOAWAY")
+    @Test("a message in progress is completed after GOAWAY")
     func shutdown() {
         let server = begun(byteCount: 40)
         server.core.engine.beginShutdown()

@@ -4,10 +4,10 @@ import Testing
 
 @testable import HTTP2
 
-/// One test per rule of RFC 9113 that a client can keep or break.
-@Suite("The server keeps to RFC 9113 and holds clients to it")
+/// One test for each rule of RFC 9113 that a client can follow or violate.
+@Suite("The server follows and enforces RFC 9113")
 struct ServerProtocolTests {
-    // MARK: Beginning
+    // MARK: Connection preface
 
     @Test("the server's first frame is SETTINGS, then it acknowledges the client's")
     func handshake() {
@@ -31,7 +31,7 @@ struct ServerProtocolTests {
         #expect(server.events.isEmpty)
     }
 
-    @Test("anything but SETTINGS first ends the connection")
+    @Test("a first frame other than SETTINGS ends the connection")
     func firstFrame() {
         for frame in [TestFrame.ping(), .headers(1, []), .settingsAck, .windowUpdate(0, 1)] {
             let server = ServerHarness(handshake: false)
@@ -41,7 +41,7 @@ struct ServerProtocolTests {
         }
     }
 
-    // MARK: Rules whose breach ends the connection
+    // MARK: Connection errors
 
     struct Breach: CustomStringConvertible {
         var description: String
@@ -52,9 +52,8 @@ struct ServerProtocolTests {
     static let open = TestFrame.headers(1, hpackBlock(requestFields))
     static let openAndEnd = TestFrame.headers(1, hpackBlock(requestFields), end: true)
 
-    /// Small when compressed: a long value once, then its index.
-    /// A field of 3,900 bytes for the dynamic table, and 300 bytes that name it again: more than is
-    /// ever decoded.
+    /// A small block that decodes to a header list above the limit: one 3,900-byte field for the
+    /// dynamic table, then 300 one-byte references to it.
     static let largeList =
         [0x40, 1, UInt8(ascii: "x"), 0x7f, 0xbd, 0x1d]
         + Array(repeating: UInt8(ascii: "v"), count: 3_900)
@@ -149,7 +148,9 @@ struct ServerProtocolTests {
             frames: [open, .windowUpdate(1, 0x7fff_0000), .settings([(4, 0x7fff_0000)])]),
     ]
 
-    @Test("a breach of a connection rule ends the connection", arguments: connectionBreaches)
+    @Test(
+        "a connection-level protocol violation ends the connection with GOAWAY",
+        arguments: connectionBreaches)
     func connectionBreach(_ breach: Breach) {
         let server = ServerHarness()
         server.feed(breach.frames.flatMap(\.bytes))
@@ -157,7 +158,7 @@ struct ServerProtocolTests {
         let sent = server.sent()
         #expect(sent.last?.type == 7)
         #expect(sent.last?.errorCode == breach.code)
-        // Nothing that comes behind is looked at.
+        // Later frames are ignored.
         server.feed(TestFrame.ping())
         #expect(server.sent().isEmpty)
     }
@@ -174,14 +175,14 @@ struct ServerProtocolTests {
         limits.streamReceiveWindowBytes = 1_000_000
         let server = ServerHarness(limits: limits)
         server.open(1)
-        // The window is granted again in halves as it is used, so only a peer that ignores it
-        // can break it: send without end inside one read, from before any grant could be seen.
+        // The window is replenished as it is used, so normal traffic cannot exceed it. Shrink it to
+        // provoke the error with one frame.
         server.core.engine.receiveWindow = ReceiveWindow(100)
         server.feed(TestFrame.data(1, Array(repeating: 0, count: 101)))
         #expect(server.events.last == .failed(3))
     }
 
-    // MARK: Rules whose breach ends the stream
+    // MARK: Stream errors
 
     static let streamBreaches: [Breach] = [
         .init(
@@ -224,7 +225,7 @@ struct ServerProtocolTests {
     ]
 
     @Test(
-        "a breach of a stream rule ends the stream, and the connection goes on",
+        "a stream-level protocol violation resets the stream but not the connection",
         arguments: streamBreaches)
     func streamBreach(_ breach: Breach) {
         let server = ServerHarness()
@@ -236,7 +237,7 @@ struct ServerProtocolTests {
         #expect(server.sent() == [.ping(ack: true)])
     }
 
-    @Test("malformed heads are reset before anybody hears of them") func malformedHead() {
+    @Test("a malformed request head is reset without reaching the service") func malformedHead() {
         let server = ServerHarness()
         server.open(1, fields: requestFields([("connection", "close")]))
         server.open(3, fields: requestFields([("content-length", "1")]), end: true)
@@ -254,9 +255,9 @@ struct ServerProtocolTests {
         #expect(server.events.last == .cancelled(1, tag: 1_001))
     }
 
-    // MARK: What is allowed
+    // MARK: Valid traffic
 
-    @Test("padding, priority fields and unknown frames are passed over") func allowedExtras() {
+    @Test("padding, priority fields and unknown frames are ignored") func allowedExtras() {
         let server = ServerHarness()
         let block = hpackBlock(requestFields)
         let headers = TestFrame(
@@ -274,7 +275,7 @@ struct ServerProtocolTests {
             ])
     }
 
-    @Test("a header block may come in pieces") func continuation() {
+    @Test("a header block may be split into CONTINUATION frames") func continuation() {
         let block = hpackBlock(requestFields)
         for size in [1, 7, 60] {
             var limits = HTTP2Limits()
@@ -312,13 +313,14 @@ struct ServerProtocolTests {
         #expect(second.events == [.failed(0xb)])
     }
 
-    @Test("PING is answered with its data, and an answer is not") func ping() {
+    @Test("a PING is acknowledged with its payload, and an acknowledgement gets no reply")
+    func ping() {
         let server = ServerHarness()
         server.feed(TestFrame.ping([9, 8, 7, 6, 5, 4, 3, 2]), .ping(ack: true))
         #expect(server.sent() == [.ping([9, 8, 7, 6, 5, 4, 3, 2], ack: true)])
     }
 
-    @Test("frames on a stream that we reset are ignored, on older ones answered")
+    @Test("frames are ignored on a stream that the server reset, but not on one the client reset")
     func closedStreams() {
         let server = ServerHarness()
         server.open(1)
@@ -329,7 +331,7 @@ struct ServerProtocolTests {
         server.feed(TestFrame.data(1, [1]), .windowUpdate(1, 5), .reset(1, 8))
         server.feed(TestFrame.headers(1, hpackBlock([("x", "y")]), end: true))
         #expect(server.sent().isEmpty)
-        // The client itself closed stream 3: DATA behind that is its mistake.
+        // The client itself closed stream 3, so later DATA is a stream error.
         server.feed(TestFrame.data(3, [1]))
         #expect(server.sent() == [.reset(3, 5)])
         server.feed(TestFrame.windowUpdate(3, 5), .reset(3, 8))
@@ -337,14 +339,15 @@ struct ServerProtocolTests {
         #expect(!server.events.contains { if case .failed = $0 { true } else { false } })
     }
 
-    @Test("stream ids may skip, and skipped ones are closed") func skippedStreams() {
+    @Test("a client may skip stream IDs, which closes the skipped streams") func skippedStreams() {
         let server = ServerHarness()
         server.open(5, end: true)
         server.feed(TestFrame.headers(3, [0x83]))
         #expect(server.events.last == .failed(5))
     }
 
-    @Test("streams above the limit are refused and others go on") func concurrentStreams() {
+    @Test("streams above the concurrency limit are refused without affecting the others")
+    func concurrentStreams() {
         var limits = HTTP2Limits()
         limits.maximumConcurrentStreams = 2
         let server = ServerHarness(limits: limits)
@@ -369,7 +372,7 @@ struct ServerProtocolTests {
         #expect(sent[1].payload.first == 0x88)
     }
 
-    @Test("plain answers name fields that the client was told once, until its table shrinks")
+    @Test("unary responses use the dynamic table until the client shrinks it")
     func fieldsOfAnswers() throws {
         let server = ServerHarness()
         var decoder = HPACKDecoder(allocator: ByteBufferAllocator())
@@ -391,14 +394,14 @@ struct ServerProtocolTests {
         }
         #expect(try answer(1) == [19, 15])
         #expect(try answer(3) == [2, 1])
-        // A stream of messages uses the same head.
+        // A streaming response uses the same indexed head.
         server.open(5, end: true)
         _ = server.sent()
         server.core.sendMessage(StreamID(5), [7])
         #expect(server.sent().map(\.payload.count) == [2, 6])
         server.feed(TestFrame.settings([(1, 4_095)]))
         _ = server.sent()
-        // One byte says that the table is empty now.
+        // One extra byte sets the table size to zero.
         #expect(try answer(7) == [21, 15])
         #expect(try answer(9) == [20, 15])
         server.feed(TestFrame.settings([(1, 4_096)]))
@@ -407,9 +410,10 @@ struct ServerProtocolTests {
 
     // MARK: Floods
 
-    @Test("a busy client's PINGs pass and a flood does not") func pingFlood() {
+    @Test("a busy client's PINGs are accepted, but a PING flood ends the connection")
+    func pingFlood() {
         let server = ServerHarness()
-        // A minute of 800 PINGs a second.
+        // Send 800 PINGs a second for a minute.
         let pings = Array(repeatElement(TestFrame.ping().bytes, count: 80).joined())
         for tick in 1...600 {
             server.nowNanoseconds = UInt64(tick) * 100_000_000
@@ -440,7 +444,7 @@ struct ServerProtocolTests {
         .init(description: "DATA on a closed stream", frames: [.data(3, [1])]),
     ]
 
-    @Test("floods of frames that cost the peer nothing end the connection", arguments: floods)
+    @Test("a flood of control frames ends the connection", arguments: floods)
     func flood(_ flood: Flood) {
         let server = ServerHarness()
         server.open(1)
@@ -456,7 +460,7 @@ struct ServerProtocolTests {
         #expect(server.events.last == .failed(0xb))
     }
 
-    @Test("rapid resets are bounded, whoever sends the RST_STREAM") func rapidReset() {
+    @Test("rapid resets are limited, whichever side sends the RST_STREAM") func rapidReset() {
         for isOurs in [false, true] {
             var limits = HTTP2Limits()
             limits.streamResetBurst = 50
@@ -464,7 +468,8 @@ struct ServerProtocolTests {
             var stream: UInt32 = 1
             func one() {
                 server.open(stream)
-                // Either the client resets, or it provokes us to (CVE-2025-8671).
+                // The client either resets the stream or provokes the server to do so
+                // (CVE-2025-8671).
                 server.feed(isOurs ? .windowUpdate(stream, 0) : .reset(stream, 8))
                 stream += 2
             }
@@ -485,16 +490,16 @@ struct ServerProtocolTests {
         #expect(server.events == [.failed(0xb)])
     }
 
-    // MARK: Graceful end
+    // MARK: Graceful shutdown
 
-    @Test("a graceful end goes in two steps and loses no request") func shutdown() {
+    @Test("a graceful shutdown takes two GOAWAYs and loses no request") func shutdown() {
         let server = ServerHarness()
         server.open(1)
         server.core.engine.beginShutdown()
         let first = server.sent()
         #expect(first.map(\.type) == [7, 6])
         #expect(first[0] == .goAway(0x7fff_ffff))
-        // A request that was on its way when the client had not heard of it yet.
+        // This request was in flight before the client received the GOAWAY.
         server.open(3)
         #expect(server.takeEvents().last == .request(3, path: "/etcdserverpb.KV/Put", isEnd: false))
         server.feed(TestFrame.ping(first[1].payload, ack: true))

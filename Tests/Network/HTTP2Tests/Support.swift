@@ -4,7 +4,7 @@ import NIOHPACK
 
 @testable import HTTP2
 
-/// A frame as bytes, made and read without the code under test.
+/// An HTTP/2 frame that is encoded and parsed independently of the code under test.
 struct TestFrame: Equatable, CustomStringConvertible {
     var type: UInt8
     var flags: UInt8 = 0
@@ -83,7 +83,7 @@ struct TestFrame: Equatable, CustomStringConvertible {
         TestFrame(type: 8, stream: stream, payload: bigEndian(increment))
     }
 
-    /// The code of RST_STREAM, or of GOAWAY.
+    /// The error code of an RST_STREAM or GOAWAY frame.
     var errorCode: UInt32? {
         switch type {
         case 3 where payload.count == 4: word(payload[0..<4])
@@ -104,12 +104,12 @@ func word(_ bytes: ArraySlice<UInt8>) -> UInt32 {
     bytes.reduce(0) { $0 << 8 | UInt32($1) }
 }
 
-/// A message with gRPC's five-byte prefix.
+/// Returns the message with gRPC's five-byte prefix.
 func grpcMessage(_ message: [UInt8], flag: UInt8 = 0) -> [UInt8] {
     [flag] + bigEndian(UInt32(message.count)) + message
 }
 
-/// A header block by NIOHPACK's encoder.
+/// Encodes a header block with NIOHPACK.
 func hpackBlock(_ fields: [(String, String)]) -> [UInt8] {
     var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
     var buffer = ByteBuffer()
@@ -121,7 +121,7 @@ func hpackBlock(_ fields: [(String, String)]) -> [UInt8] {
     return Array(buffer.readableBytesView)
 }
 
-/// Decodes a header block with a decoder of its own.
+/// Decodes a header block with a fresh decoder.
 func hpackFields(_ block: [UInt8]) -> [String: String] {
     var decoder = HPACKDecoder(allocator: ByteBufferAllocator())
     var buffer = ByteBuffer(bytes: block)
@@ -133,13 +133,13 @@ func hpackFields(_ block: [UInt8]) -> [String: String] {
     }
 }
 
-/// The head of an ordinary gRPC request.
+/// The headers of an ordinary gRPC request.
 let requestFields: [(String, String)] = [
     (":method", "POST"), (":scheme", "http"), (":path", "/etcdserverpb.KV/Put"),
     (":authority", "localhost"), ("content-type", "application/grpc"), ("te", "trailers"),
 ]
 
-/// The fields with some replaced or added, and those named "-name" removed.
+/// Returns the ordinary request headers with `changes` replaced or added. "-name" removes a field.
 func requestFields(_ changes: [(String, String)]) -> [(String, String)] {
     var fields = requestFields
     for (name, value) in changes {
@@ -154,9 +154,9 @@ func requestFields(_ changes: [(String, String)]) -> [(String, String)] {
     return fields
 }
 
-/// Drives a server core the way its handler does, with frames made by hand.
+/// Drives a `ServerCore` with hand-built frames, as its handler would.
 final class ServerHarness {
-    /// An event with its parts made comparable.
+    /// An `Equatable` mirror of `ServerCore.Event`.
     enum Event: Equatable {
         case request(UInt32, path: String, isEnd: Bool)
         case message(UInt32, tag: UInt64, [UInt8], isLast: Bool)
@@ -170,7 +170,7 @@ final class ServerHarness {
     var events: [Event] = []
     var heads: [RequestHead] = []
     var nowNanoseconds: UInt64 = 1
-    /// Called after each event, as a service is.
+    /// Called after each event, in the role of the service.
     var react: ((ServerHarness, Event) -> Void)?
 
     init(limits: HTTP2Limits = HTTP2Limits(), handshake: Bool = true) {
@@ -213,7 +213,7 @@ final class ServerHarness {
         }
     }
 
-    /// Everything gathered for the socket since the last call, after pumping as a flush does.
+    /// Flushes the core and returns the frames that it has sent since the last call.
     func sent() -> [TestFrame] {
         TestFrame.parse(sentBytes())
     }
@@ -229,7 +229,7 @@ final class ServerHarness {
         }
     }
 
-    /// Starts a request and keeps it open.
+    /// Sends a request's headers, and leaves the stream open unless `end` is set.
     func open(_ stream: UInt32, fields: [(String, String)] = requestFields, end: Bool = false) {
         feed(TestFrame.headers(stream, hpackBlock(fields), end: end))
     }

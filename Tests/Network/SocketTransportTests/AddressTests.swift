@@ -41,7 +41,8 @@ struct AddressTests {
         #expect(![.equal, .different].contains(compare("no..host", "127.0.0.1")))
     }
 
-    @Test("a missing address family does not hide a refusal") func refusal() throws {
+    @Test("an unavailable address family does not hide a refused connection") func refusal() throws
+    {
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
         func isRefusal(_ codes: Int32...) -> Bool {
             ConnectError(failures: codes.map { (address, IOError(errnoCode: $0, reason: "")) })

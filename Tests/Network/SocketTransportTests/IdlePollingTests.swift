@@ -5,11 +5,11 @@ import Testing
 
 @testable import SocketTransport
 
-@Suite("Looking for work before sleeping")
+@Suite("Busy-polling before sleeping")
 struct IdlePollingTests {
     private static let limit = TimeAmount.microseconds(100)
 
-    /// As it is while work is frequent.
+    /// Returns the state after frequent work, in which the loop polls.
     private func busy() -> IdlePolling {
         var polling = IdlePolling(limit: Self.limit)
         for _ in 0..<8 {
@@ -20,7 +20,7 @@ struct IdlePollingTests {
         return polling
     }
 
-    @Test("heartbeats and the answers to them begin no look")
+    @Test("heartbeats and their responses alone do not start polling")
     func rest() {
         var polling = busy()
         for _ in 0..<100 {
@@ -32,7 +32,7 @@ struct IdlePollingTests {
         }
     }
 
-    @Test("short waits go on with it, however many they are")
+    @Test("polling continues as long as waits stay short")
     func work() {
         var polling = busy()
         for _ in 0..<1_000 {
@@ -42,7 +42,7 @@ struct IdlePollingTests {
         }
     }
 
-    @Test("where others compute without a pause it sleeps for a while, then tries again")
+    @Test("polling pauses for 64 waits when other threads are CPU-bound")
     func crowd() {
         var polling = busy()
         polling.gaveWay(for: .milliseconds(2))
@@ -53,14 +53,14 @@ struct IdlePollingTests {
         #expect(polling.time == Self.limit)
     }
 
-    @Test("a limit of zero never looks on")
+    @Test("a limit of zero disables polling")
     func never() {
         var polling = IdlePolling(limit: .zero)
         for _ in 0..<100 { polling.waited(.microseconds(1)) }
         #expect(polling.time == .zero)
     }
 
-    /// A loop that has been busy, so that it looks before it sleeps.
+    /// Returns a loop that has been busy, so that it polls before it sleeps.
     private func busyLoop(looks limit: TimeAmount) async throws -> SocketLoop {
         let loop = SocketLoop(idlePolling: limit)
         for _ in 0..<100 {
@@ -69,9 +69,9 @@ struct IdlePollingTests {
         return loop
     }
 
-    @Test("while it looks, timers run and other threads' tasks are heard, none of them late")
+    @Test("timers and tasks from other threads run on time while the loop polls")
     func looking() async throws {
-        // Much longer than the test: if it didn't look up for them they would wait for its end.
+        // The limit far exceeds the test's duration, so work that polling missed would be late.
         let loop = try await busyLoop(looks: .seconds(60))
         let before = NIODeadline.now()
         try await loop.submit {}.get()
@@ -82,7 +82,7 @@ struct IdlePollingTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("at rest it takes no processor time")
+    @Test("an idle loop uses almost no CPU time")
     func restingLoop() async throws {
         let loop = try await busyLoop(looks: .milliseconds(20))
         @Sendable func processorTime() -> Int {
@@ -95,7 +95,7 @@ struct IdlePollingTests {
             try await loop.scheduleTask(in: .milliseconds(50)) {}.futureResult.get()
         }
         let spent = try await loop.submit { processorTime() }.get() - before
-        // One look may have been under way; ten would be 200 ms.
+        // One poll may have been in progress. Ten polls would take 200 ms.
         #expect(spent < 60_000_000)
         try await loop.shutdownGracefully()
     }

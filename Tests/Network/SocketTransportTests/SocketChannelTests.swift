@@ -5,7 +5,7 @@ import Testing
 
 @testable import SocketTransport
 
-@Suite("A socket's channel")
+@Suite("SocketChannel")
 struct SocketChannelTests {
     private static func write(
         _ bytes: [UInt8], on connection: Connection
@@ -15,7 +15,7 @@ struct SocketChannelTests {
         }
     }
 
-    @Test("what the peer sends comes in order and whole, however it is cut")
+    @Test("received bytes are delivered completely and in order, however they are fragmented")
     func reads() async throws {
         let connection = try await Connection()
         let bytes = pattern(1_000_000)
@@ -27,7 +27,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("what a handler keeps of a read isn't overwritten by the next one")
+    @Test("a buffer that a handler retains is not overwritten by the next read")
     func kept() async throws {
         // `@unchecked Sendable`: used on the loop only.
         final class Keeper: ChannelInboundHandler, @unchecked Sendable {
@@ -51,7 +51,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("a handler that reads past the pipeline gets all, and nothing while it asks for nothing")
+    @Test("a direct handler receives all bytes, and none while it declines to read")
     func readDirectly() async throws {
         // `@unchecked Sendable`: used on the loop only.
         final class Passed: ChannelInboundHandler, @unchecked Sendable {
@@ -74,12 +74,12 @@ struct SocketChannelTests {
         try await recorder.wait { $0.bytes.count == 1 + bytes.count }
         #expect(recorder.bytes == [1] + bytes)
 
-        // The read that it asked for before still comes.
+        // The read that was already requested is still delivered.
         try await recorder.with { _ in recorder.isHungry = false }
         connection.peer.send([2])
         try await recorder.wait { $0.bytes.last == 2 }
         connection.peer.send([3])
-        // Each is a turn of the loop, which looks at the socket.
+        // Each submit takes one turn of the loop, which polls the socket.
         for _ in 0..<2 { try await connection.loop.submit {}.get() }
         #expect(recorder.bytes.last == 2)
         try await recorder.with { $0.pipeline.syncOperations.read() }
@@ -89,7 +89,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("a peer that doesn't read: unwritable, and all arrives when it does; promises in order")
+    @Test("the channel is unwritable until a slow peer reads, and writes complete in order")
     func slowReader() async throws {
         let connection = try await Connection()
         let bytes = pattern(16 << 20)
@@ -114,7 +114,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("what is written past the handlers stands in line, and is lost once the channel closes")
+    @Test("direct writes are queued in order, and are dropped once the channel is closed")
     func writtenDirectly() async throws {
         let connection = try await Connection()
         let bytes = pattern(16 << 20)
@@ -132,7 +132,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("closing the output waits for what is unsent; the peer may still send")
+    @Test("closing the output waits for unsent bytes, and the peer can still send")
     func halfClosed() async throws {
         let connection = try await Connection()
         let bytes = pattern(16 << 20)
@@ -154,7 +154,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("a peer that ends closes the channel, behind what it sent before")
+    @Test("the peer's close ends the channel after its earlier bytes are delivered")
     func ended() async throws {
         let connection = try await Connection()
         connection.peer.send([1, 2, 3])
@@ -165,7 +165,9 @@ struct SocketChannelTests {
         try await connection.loop.shutdownGracefully()
     }
 
-    @Test("a reset is an error, then the end", arguments: [true, false])
+    @Test(
+        "a connection reset closes the channel, with an error if it is reading",
+        arguments: [true, false])
     func reset(isReading: Bool) async throws {
         let connection = try await Connection()
         try await connection.recorder.with {
@@ -179,11 +181,11 @@ struct SocketChannelTests {
         try await connection.loop.shutdownGracefully()
     }
 
-    @Test("a write to a peer that is gone gives what it said last to the handlers, then ends")
+    @Test("a failed write delivers the peer's last bytes before closing the channel")
     func lastWords() async throws {
         let connection = try await Connection()
         try await connection.recorder.with { channel in
-            // The loop stands still meanwhile: words and reset have both come when it writes.
+            // Block the loop, so that both the bytes and the reset have arrived before the write.
             connection.peer.send([7, 8, 9])
             connection.peer.reset()
             usleep(20_000)
@@ -194,7 +196,7 @@ struct SocketChannelTests {
         try await connection.loop.shutdownGracefully()
     }
 
-    @Test("closing fails what is unsent and can be done once")
+    @Test("closing fails the unsent writes, and a second close fails")
     func closed() async throws {
         let connection = try await Connection()
         let unsent = try await Self.write(pattern(32 << 20), on: connection)
@@ -209,14 +211,14 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("nothing is read while reading is off, and everything when it is on again")
+    @Test("nothing is read while autoRead is off, and reading resumes when it is on")
     func autoRead() async throws {
         let connection = try await Connection()
         try await connection.recorder.with {
             try $0.syncOptions!.setOption(.autoRead, value: false)
         }
         connection.peer.send([1, 2, 3])
-        // Time for a channel to read what it mustn't.
+        // Give a faulty channel time to read.
         try await Task.sleep(for: .milliseconds(20))
         #expect(try await connection.loop.submit { connection.recorder.bytes }.get() == [])
         try await connection.recorder.with {
@@ -226,7 +228,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("a handler that holds the question for bytes back gets none until it asks")
+    @Test("a handler that defers a read gets no bytes until it forwards the read")
     func heldBack() async throws {
         // `@unchecked Sendable`: used on the loop only.
         final class Holder: ChannelDuplexHandler, @unchecked Sendable {
@@ -240,7 +242,7 @@ struct SocketChannelTests {
         let connection = try await Connection { [holder] }
         for number in 1...3 {
             connection.peer.send([UInt8](repeating: 1, count: 100))
-            // Time for a channel to read what nobody asked for.
+            // Give a faulty channel time to read without a request.
             try await Task.sleep(for: .milliseconds(10))
             #expect(
                 try await connection.loop.submit { connection.recorder.bytes.count }.get()
@@ -251,7 +253,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("answers that a handler gives while it reads leave at once, whole and in order")
+    @Test("bytes that a handler writes during a read are sent completely and in order")
     func echo() async throws {
         let connection = try await Connection { [Echo()] }
         let bytes = pattern(4 << 20)
@@ -262,7 +264,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("a handler may close while it reads; nothing more is given to it")
+    @Test("a handler may close the channel during a read, and then receives no more bytes")
     func closesWhileReading() async throws {
         final class Closer: ChannelInboundHandler, Sendable {
             typealias InboundIn = ByteBuffer
@@ -281,7 +283,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("a handler may close when the socket has room again, though the output was to end")
+    @Test("a handler may close the channel on a writability change while a half-close is pending")
     func closesWhenWritable() async throws {
         final class Closer: ChannelInboundHandler, Sendable {
             typealias InboundIn = ByteBuffer
@@ -302,7 +304,7 @@ struct SocketChannelTests {
         try await connection.end()
     }
 
-    @Test("senders that never pause don't keep tasks waiting for more than a bounded many bytes")
+    @Test("flooding senders delay tasks by only a bounded number of bytes")
     func flooded() async throws {
         let connections = try await Connection.several(8)
         let loop = connections[0].loop
@@ -322,7 +324,7 @@ struct SocketChannelTests {
         for connection in connections {
             try await connection.recorder.wait { $0.bytes.count == bytes.count }
         }
-        // A look begins below 1 MiB, and each connection reads four times 64 KiB in it at most.
+        // A poll starts only below 1 MiB, and each connection then reads at most 4 × 64 KiB.
         #expect(most.withLock { $0 } <= (1 << 20) + 8 * 4 * (64 << 10))
         for connection in connections { connection.peer.close() }
         try await loop.shutdownGracefully()

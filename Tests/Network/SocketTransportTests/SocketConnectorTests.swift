@@ -5,7 +5,7 @@ import Testing
 
 @testable import SocketTransport
 
-/// Against the sockets of NIOPosix.
+/// Tests the connector and the listener against NIOPosix and plain sockets.
 @Suite("Connecting and listening")
 struct SocketConnectorTests {
     private let loop = SocketLoop()
@@ -22,7 +22,7 @@ struct SocketConnectorTests {
         return recorder
     }
 
-    /// A server of NIOPosix that sends back what it gets.
+    /// Starts a NIOPosix echo server.
     private func echo(on host: String) async throws -> any Channel {
         return try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { channel in
@@ -34,7 +34,7 @@ struct SocketConnectorTests {
     }
 
     @Test(
-        "to an address, and to a name of which only one address answers",
+        "connecting succeeds by address, and by a name with only one listening address",
         arguments: ["127.0.0.1", "localhost"])
     func connects(host: String) async throws {
         let server = try await echo(on: "127.0.0.1")
@@ -48,7 +48,7 @@ struct SocketConnectorTests {
     }
 
     @Test(
-        "a port where nobody listens refuses: of an address and of a name",
+        "connecting to a closed port is refused, by address and by name",
         arguments: ["127.0.0.1", "localhost"])
     func refused(host: String) async throws {
         let server = try await echo(on: "127.0.0.1")
@@ -60,16 +60,17 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("a name that nobody has is no refusal") func unknown() async throws {
+    @Test("an unresolvable name does not count as a refused connection") func unknown() async throws
+    {
         let error = await #expect(throws: ConnectError.self) {
             try await connect("nowhere.invalid", 1)
         }
         #expect(error?.isRefusal == false)
-        #expect(error?.description.hasPrefix("nowhere.invalid is unknown: ") == true)
+        #expect(error?.description.hasPrefix("cannot resolve nowhere.invalid: ") == true)
         try await loop.shutdownGracefully()
     }
 
-    @Test("an address that doesn't answer is given up in time, which is no refusal")
+    @Test("an unresponsive address times out, which does not count as a refused connection")
     func silent() async throws {
         let full = try FullListener()
         defer { full.close() }
@@ -82,7 +83,7 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("a port in use can't be listened on, and the error says which")
+    @Test("listening on a port in use fails with an error that names the address")
     func inUse() async throws {
         let server = try await echo(on: "127.0.0.1")
         let port = server.localAddress!.port!
@@ -99,7 +100,7 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("a closed listener refuses, and its connections live on")
+    @Test("a closed listener refuses new connections and keeps existing ones")
     func closedListener() async throws {
         let connection = try await Connection()
         let port = try await connection.loop.submit { connection.listener.localAddress!.port! }
@@ -115,7 +116,7 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("a channel whose handlers can't be added is closed at once")
+    @Test("an accepted connection is closed immediately if adding its handlers fails")
     func badHandlers() async throws {
         struct Refused: Error {}
         let listener = try await loop.submit { [loop] in
@@ -132,7 +133,7 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("an address that is silent keeps the next one waiting for a quarter of a second only")
+    @Test("an unresponsive address delays the next one by only a quarter of a second")
     func silentFirst() async throws {
         let full = try FullListener()
         defer { full.close() }
@@ -172,7 +173,7 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("a connection whose handlers can't be added counts as failed")
+    @Test("an outbound connection fails if adding its handlers fails")
     func badHandlersOfOwn() async throws {
         struct Refused: Error {}
         let server = try await echo(on: "127.0.0.1")
@@ -191,7 +192,7 @@ struct SocketConnectorTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("all addresses of IPv6 are those of IPv4, too") func bothFamilies() async throws {
+    @Test("a listener on :: accepts IPv4 connections too") func bothFamilies() async throws {
         let recorder = Recorder(loop: loop)
         let listener: SocketListener
         do {
@@ -203,7 +204,7 @@ struct SocketConnectorTests {
                 }
             }.get()
         } catch let error as IOError where error.errnoCode == EAFNOSUPPORT {
-            return  // A machine without IPv6.
+            return  // This machine has no IPv6.
         }
         let port = try await loop.submit { listener.localAddress!.port! }.get()
         let peer = try PlainSocket(port: port)
@@ -214,7 +215,7 @@ struct SocketConnectorTests {
     }
 }
 
-/// A port that answers nobody any more: its queue is full, and nobody accepts.
+/// A listener that never accepts and whose queue is full, so that new connections time out.
 private struct FullListener {
     let address: SocketAddress
     private let descriptor: Int32
@@ -227,7 +228,7 @@ private struct FullListener {
         try #require(isBound && listen(listener, 0) == 0)
         descriptor = listener
         address = SocketAddress(nameOf: listener, getsockname)!
-        // The kernel takes one more than it was told.
+        // The kernel queues one connection more than the backlog.
         queued = [try PlainSocket(port: address.port!)]
     }
 

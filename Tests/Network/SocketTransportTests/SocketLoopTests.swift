@@ -6,7 +6,7 @@ import Testing
 
 @Suite("The event loop")
 struct SocketLoopTests {
-    @Test("tasks of one thread run in the order in which they were handed over")
+    @Test("tasks from one thread run in submission order")
     func order() async throws {
         let loop = SocketLoop()
         let seen = Mutex<[Int]>([])
@@ -16,7 +16,7 @@ struct SocketLoopTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("a task that makes a task doesn't keep timers and sockets waiting")
+    @Test("a task that keeps resubmitting itself does not starve timers")
     func endless() async throws {
         let loop = SocketLoop()
         let isOver = Mutex(false)
@@ -29,7 +29,7 @@ struct SocketLoopTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("timers run in the order of their deadlines, none early, none that was cancelled")
+    @Test("timers run in deadline order and never early, and cancelled ones do not run")
     func timers() async throws {
         let loop = SocketLoop()
         let seen = Mutex<[Int]>([])
@@ -50,7 +50,7 @@ struct SocketLoopTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("an idle loop wakes for a task, and for a timer set from elsewhere")
+    @Test("an idle loop wakes for a task or timer from another thread")
     func wakes() async throws {
         let loop = SocketLoop()
         for _ in 0..<100 {
@@ -61,7 +61,7 @@ struct SocketLoopTests {
         try await loop.shutdownGracefully()
     }
 
-    @Test("what a cancelled timer holds is let go at once, and its place before long")
+    @Test("a cancelled timer releases its captures immediately and its heap entry soon after")
     func cancelled() {
         final class Held {}
         var timers = LoopTimers()
@@ -96,13 +96,13 @@ struct SocketLoopTests {
         #expect(timers.first == nil)
     }
 
-    @Test("a loop that ends closes its connections and takes no more tasks")
+    @Test("shutting down a loop closes its connections and drops later tasks")
     func ends() async throws {
         let connection = try await Connection()
         try await connection.loop.shutdownGracefully()
         #expect(connection.peer.receive() == [])
         #expect(connection.recorder.heard == [.active, .inactive])
-        connection.loop.execute { Issue.record("a task ran after the end") }
+        connection.loop.execute { Issue.record("a task ran after shutdown") }
         connection.peer.close()
     }
 }

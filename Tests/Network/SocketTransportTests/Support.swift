@@ -3,9 +3,9 @@ import NIOCore
 import SocketTransport
 import Testing
 
-/// What a channel's last handler heard, and a way to wait for it.
+/// A channel's last handler, which records events and bytes and lets a test wait for them.
 ///
-/// `@unchecked Sendable`: touched on the channel's loop only.
+/// `@unchecked Sendable`: used on the channel's loop only.
 final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
 
@@ -21,7 +21,7 @@ final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable 
     private(set) var heard: [Heard] = []
     private(set) var bytes: [UInt8] = []
     private(set) var channel: (any Channel)!
-    /// Whether it asks for more where it is given what comes past the pipeline.
+    /// Whether to keep reading when this is the channel's `DirectHandler`.
     var isHungry = true
     private var waiting: [(condition: (Recorder) -> Bool, promise: EventLoopPromise<Void>)] = []
 
@@ -85,7 +85,7 @@ final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable 
         }.get()
     }
 
-    /// Does something with the channel, on its loop.
+    /// Runs an action with the channel on its loop.
     @discardableResult
     func with<T: Sendable>(
         _ action: @escaping @Sendable (any Channel) throws -> T
@@ -94,7 +94,7 @@ final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable 
     }
 }
 
-/// Sends back what it gets.
+/// A handler that echoes the bytes it receives.
 final class Echo: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 
@@ -103,11 +103,11 @@ final class Echo: ChannelInboundHandler, Sendable {
     }
 }
 
-/// The other end of a connection, by plain blocking calls.
+/// The other end of a connection, as a blocking socket.
 struct PlainSocket {
     let descriptor: Int32
 
-    /// Connects to a port of this machine.
+    /// Connects to a loopback port.
     init(port: Int) throws {
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: port)
@@ -119,7 +119,7 @@ struct PlainSocket {
         #expect(Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
     }
 
-    /// Reads so many bytes, or all until the end.
+    /// Reads `count` bytes, or until the connection closes.
     func receive(_ count: Int = .max) -> [UInt8] {
         var received: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
@@ -131,7 +131,7 @@ struct PlainSocket {
         return received
     }
 
-    /// Ends the connection so that the other end is reset.
+    /// Closes the connection with a TCP reset.
     func reset() {
         var linger = linger(l_onoff: 1, l_linger: 0)
         setsockopt(
@@ -143,14 +143,14 @@ struct PlainSocket {
     func close() { Glibc.close(descriptor) }
 }
 
-/// A connection whose one end is a channel of ours and the other a plain socket.
+/// A connection between a `SocketChannel` and a plain socket.
 struct Connection {
     let loop: SocketLoop
     let listener: SocketListener
     let recorder: Recorder
     let peer: PlainSocket
 
-    /// - Parameter before: handlers that stand between the socket and the recorder.
+    /// - Parameter before: Handlers to add between the socket and the recorder.
     init(
         on loop: SocketLoop = SocketLoop(),
         before: @escaping @Sendable () -> [any ChannelHandler & Sendable] = { [] }
@@ -172,7 +172,7 @@ struct Connection {
         try await recorder.wait { $0.heard == [.active] }
     }
 
-    /// So many on one loop.
+    /// Creates several connections on one loop.
     static func several(_ count: Int) async throws -> [Connection] {
         let loop = SocketLoop()
         var connections: [Connection] = []
@@ -186,7 +186,7 @@ struct Connection {
     }
 }
 
-/// Bytes whose period, a prime, shows a piece that is missing or in the wrong place.
+/// Returns test bytes with a prime period, which reveals a missing or misplaced piece.
 func pattern(_ count: Int) -> [UInt8] {
     let periods = (0..<251 * 64).map { UInt8($0 % 251) }
     var bytes: [UInt8] = []
