@@ -5,18 +5,18 @@ import KVCore
 import Replica
 import ServiceProcess
 
-/// Formats audit lines. It runs on the event loop for every write, so it copies bytes into one reused
-/// buffer and builds no JSON tree.
+/// Formats audit lines. It runs on the event loop for every write, so it copies bytes into one
+/// reused buffer and builds no JSON tree.
 final class AuditFormatter {
     private let ending: [UInt8]
-    /// The current line. It starts with the previous line's opening, which consecutive entries often
-    /// share: all up to the name of the change.
+    /// The current line. It reuses the previous line's opening (everything before the name of the
+    /// change), which consecutive entries often share.
     @exclusivity(unchecked) private var line: UnsafeMutableRawBufferPointer = .allocate(
         byteCount: 1_024, alignment: 1)
     @exclusivity(unchecked) private var length: Int = 0
-    /// Where the time and the opening end in `line`.
+    /// The offsets in `line` at which the time and the opening end.
     @exclusivity(unchecked) private var ends: (time: Int, opening: Int) = (0, 0)
-    /// The entry that the opening was made of.
+    /// The time, user and extras of the entry from which the opening was built.
     @exclusivity(unchecked) private var time: UInt64?
     @exclusivity(unchecked) private var user: ArraySlice<UInt8> = []
     @exclusivity(unchecked) private var extras: ArraySlice<UInt8> = []
@@ -25,7 +25,7 @@ final class AuditFormatter {
 
     deinit { line.deallocate() }
 
-    /// Appends who made the change, which, and where it stands in the cluster's history.
+    /// Appends the line for one entry: its author, the change, the revision and the log index.
     func append(_ entry: borrowing AuditedEntry, to out: inout [UInt8]) {
         writeOpening(entry.envelope)
         if entry.envelope.kind == .put {
@@ -111,7 +111,7 @@ final class AuditFormatter {
 
     // MARK: - Bytes
 
-    /// Lengthens the line, and returns the new part.
+    /// Extends the line by `count` bytes and returns the new region.
     @inline(__always)
     private func extend(by count: Int) -> UnsafeMutableRawBufferPointer {
         if length + count > line.count { grow(to: 2 * (length + count)) }
@@ -153,7 +153,8 @@ final class AuditFormatter {
         }
     }
 
-    /// Writes `AuditLine.text`, directly where nothing has to be escaped, repaired or cut.
+    /// Writes the same bytes as `AuditLine.text`, with a fast path for text that needs no escaping,
+    /// repair or truncation.
     private func write(text: UnsafeRawBufferPointer) {
         let (quote, backslash) = (UInt8(ascii: "\""), UInt8(ascii: "\\"))
         guard text.count <= AuditLine.maxKeyBytes,

@@ -3,15 +3,16 @@ import JSONCoding
 import KVCore
 import Replica
 
-/// What the audit file says of one change. Values and passwords are never in it.
+/// Helpers for the audit log's line format. A line never contains values or passwords.
 enum AuditLine {
-    /// Bytes of a key that are shown.
+    /// Longer keys are truncated to this many bytes.
     static let maxKeyBytes = 1_000
 
-    /// The index of the entry that a line tells of; nil if it is another cluster's, or no such line.
+    /// Returns the log index recorded in a line, or nil if the line is malformed or belongs to
+    /// another cluster.
     static func index(in line: some Collection<UInt8>, of cluster: String) -> UInt64? {
         let line = String(decoding: line, as: UTF8.self)
-        // `AuditFormatter` ends a line so.
+        // `AuditFormatter` ends every line with this suffix.
         let end = ",\"cluster\":\"\(cluster)\"}"
         guard line.hasSuffix(end) else { return nil }
         return line.dropLast(end.count).split(separator: ":").last.flatMap { UInt64($0) }
@@ -24,7 +25,7 @@ enum AuditLine {
 }
 
 extension AuditedEntry {
-    /// What was asked for, as `kvctl` calls it, with what the changed keys don't say.
+    /// The operation's name, as in `kvctl`, and the details that the changed keys do not show.
     var request: (name: String, details: [(String, JSON)]) {
         switch envelope.kind {
         case .put: return ("put", [])
@@ -69,7 +70,7 @@ extension AuditedEntry {
             return AuthEntry.decode(envelope.body)?.change.request ?? ("auth", [])
         case .noop, .leaseGrant, .leaseCheckpoint, .memberAttributes, .clusterVersion,
             .memberReport, .forget:
-            preconditionFailure("a client changes nothing with \(envelope.kind)")
+            preconditionFailure("entries of kind \(envelope.kind) are not audited")
         }
     }
 }

@@ -4,33 +4,34 @@ import Replica
 import Settings
 import Synchronization
 
-/// Writes down who changed what, a JSON object a line. Lines are formatted on the event loop, and
-/// written by a thread that begins with the first change.
+/// Writes the audit log, one JSON object per change. Lines are formatted on the event loop and
+/// written by a thread that starts with the first change.
 ///
-/// Every member writes all changes, those that others took as well. Nothing waits for the file: what it can't
-/// take is counted in the log.
+/// Every member records all changes, including those that other members accepted. Requests never
+/// wait for the file: lines that cannot be written are dropped, and their number is logged.
 final class AuditLog {
-    /// Where the lines go.
+    /// The audit file's path and rotation limits.
     struct Settings: Sendable {
         var path: String
         var maxBytes = 100_000_000
         var maxFullFiles = 5
     }
 
-    /// Bytes of lines that wait for the file; further ones are left out.
+    /// The maximum size of the write backlog. Further lines are dropped.
     private static let maxWaitingBytes = 32 << 20
-    /// Lines gather up to this size or age. Waking the thread for each turn of the loop would cost
-    /// more than formatting them.
+    /// Lines are batched up to this size or age. Waking the thread on each turn of the loop would
+    /// cost more than formatting them.
     private static let batchBytes: Int = 64 << 10
     private static let batchDelay: TimeAmount = .milliseconds(10)
     private static let usualLineBytes: Int = 200
-    /// The longest line is shorter.
+    /// How much of the file's tail is read to find the last line. It exceeds the longest line.
     private static let endBytes = 1 << 20
 
-    /// What the thread has.
+    /// The writer thread's state.
     private struct Writer {
         var file: RotatedFile
-        /// Entries up to this one have their lines: after a start the member applies some again.
+        /// The index of the last entry in the file. After a restart the member applies some entries
+        /// again, and their lines must not be duplicated.
         var writtenIndex: UInt64?
     }
 
@@ -94,7 +95,7 @@ final class AuditLog {
         return batch
     }
 
-    /// To be called after each turn of the loop.
+    /// Flushes a full batch, or schedules a flush. Call it after each turn of the loop.
     func flushIfDue() {
         guard !batch.lines.isEmpty else { return }
         guard batch.bytes.count < Self.batchBytes else { return flush() }
@@ -107,7 +108,7 @@ final class AuditLog {
         }
     }
 
-    /// Hands the lines that were added to the thread.
+    /// Submits the current batch to the writer thread.
     private func flush() {
         guard !batch.lines.isEmpty else { return }
         let batch = takeBatch()
@@ -121,11 +122,11 @@ final class AuditLog {
                 try Self.write(batch, of: cluster, to: &writer)
             } catch {
                 lost += batch.lines.count
-                logger.error("can't write down who changed what", metadata: ["error": "\(error)"])
+                logger.error("cannot write the audit log", metadata: ["error": "\(error)"])
             }
             guard lost > 0 else { return }
             logger.warning(
-                "changes are missing in the audit file; other members' files may have them",
+                "the audit log is missing changes; look for them in the other members' audit logs",
                 metadata: [
                     "count": .stringConvertible(lost),
                     "before": .stringConvertible(batch.lines[0].index),
@@ -133,7 +134,7 @@ final class AuditLog {
         }
     }
 
-    /// Lets the thread end when all lines are written, and then calls `done` on any thread.
+    /// Writes the remaining lines, stops the thread, and calls `done` on an arbitrary thread.
     func close(done: @escaping @Sendable () -> Void) {
         flush()
         guard hasThread else { return done() }
@@ -156,11 +157,12 @@ final class AuditLog {
         writer.writtenIndex = max(written, batch.lines.last?.index ?? 0)
     }
 
-    /// The last entry that has its line; 0 if there is none, or only another cluster's.
+    /// Returns the log index in the file's last line, or 0 if the file is empty or that line
+    /// belongs to another cluster.
     private static func lastIndex(
         of cluster: String, in file: inout RotatedFile
     ) throws(RotatedFile.Failure) -> UInt64 {
-        // What follows the last end is a line that a power failure cut off.
+        // Text after the last newline is a partial line left by a power failure.
         let lines = try file.end(maxBytes: endBytes).split(
             separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false
         ).dropLast()
@@ -169,7 +171,7 @@ final class AuditLog {
 }
 
 extension AuditLog.Settings {
-    /// Nil if nothing is to be written.
+    /// Returns nil if the audit log is disabled.
     init?(_ settings: GivenSettings, dataDirectory: String) throws(StartupError) {
         path = settings.given("audit-file")?.text ?? "\(dataDirectory)/audit.jsonl"
         guard path != "none" else { return nil }

@@ -1,10 +1,10 @@
 import DataDirectory
 import Glibc
 
-/// A file that lines are added to. When it is full it becomes `PATH.1`, what was that `PATH.2`, and so on; the
-/// oldest goes.
+/// An append-only file of lines, rotated by size. A full file is renamed to `PATH.1`, the previous
+/// `PATH.1` to `PATH.2`, and so on. The oldest file is deleted.
 struct RotatedFile {
-    /// A file that couldn't be written.
+    /// A failed file operation.
     struct Failure: Error, CustomStringConvertible {
         let description: String
 
@@ -14,12 +14,12 @@ struct RotatedFile {
     }
 
     let path: String
-    /// A file is full when the next lines would make it longer.
+    /// The file is rotated before an append would take it past this size.
     let maxBytes: Int
-    /// Full ones that are kept.
+    /// The number of rotated files to retain.
     let maxFullFiles: Int
     private var descriptor: Int32 = -1
-    /// The open file's length after the last `append`; it ends with a whole line there.
+    /// The open file's length after the last `append`. A complete line ends at this offset.
     private var writtenLength: Int = 0
 
     init(path: String, maxBytes: Int, maxFullFiles: Int) {
@@ -28,14 +28,14 @@ struct RotatedFile {
         self.maxFullFiles = maxFullFiles
     }
 
-    /// Adds whole lines, each with its end.
+    /// Appends complete, newline-terminated lines.
     mutating func append(_ lines: [UInt8]) throws(Failure) {
         var byteCount = try open()
         if byteCount > 0, byteCount + lines.count > maxBytes {
             try rotate()
             byteCount = try open()
         }
-        // A power failure may have left a line without its end.
+        // A power failure may have left the last line without a newline.
         let endsWell =
             byteCount == 0 || byteCount == writtenLength || lastBytes(1) == [UInt8(ascii: "\n")]
         var rest = (endsWell ? lines : [UInt8(ascii: "\n")] + lines)[...]
@@ -46,7 +46,7 @@ struct RotatedFile {
                 rest = rest.dropFirst(written)
             } else if errno != EINTR {
                 let failure = Failure("write", path)
-                // A full disk takes part of a write, which would leave half a line.
+                // A write to a full disk can succeed in part, which would leave half a line.
                 _ = uninterrupted { ftruncate(descriptor, off_t(byteCount)) }
                 throw failure
             }
@@ -54,7 +54,7 @@ struct RotatedFile {
         writtenLength = length
     }
 
-    /// The end of what was written last, in the full file if the new one is empty still.
+    /// Returns the last bytes written, from `PATH.1` if the current file is still empty.
     mutating func end(maxBytes: Int) throws(Failure) -> [UInt8] {
         if try open() > 0 { return lastBytes(maxBytes) }
         var full = RotatedFile(path: "\(path).1", maxBytes: 0, maxFullFiles: 0)
@@ -68,8 +68,8 @@ struct RotatedFile {
         (descriptor, writtenLength) = (-1, 0)
     }
 
-    /// Makes sure that the open file is the one at `path`, which somebody may have moved or removed. Returns
-    /// its length.
+    /// Opens the file at `path` and returns its length. The file is reopened if another process has
+    /// moved or removed it.
     private mutating func open() throws(Failure) -> Int {
         var (opened, there) = (stat(), stat())
         if descriptor >= 0, fstat(descriptor, &opened) == 0, stat(path, &there) == 0,

@@ -3,10 +3,10 @@ import KVCore
 import NIOCore
 import Replica
 
-/// Keeps one client from taking what all others need: how many calls a second a connection may make, and a
-/// user on all connections to this member. Nobody is limited unless the settings say so.
+/// Rate limits that keep one client from starving the others: requests per second for each
+/// connection, and for each user across all connections to this member. Both are off by default.
 final class CallLimits {
-    /// Calls a second; 0 for no limit.
+    /// Limits in requests per second; 0 means unlimited.
     struct Rates: Equatable, Sendable {
         var connection = 0
         var user = 0
@@ -17,7 +17,7 @@ final class CallLimits {
     private var connections: TokenBuckets<SocketAddress>
     private var users: TokenBuckets<[UInt8]>
 
-    /// Nil if there is no limit.
+    /// Returns nil if neither limit is set.
     init?(_ rates: Rates, loop: any EventLoop) {
         guard rates != Rates() else { return nil }
         self.loop = loop
@@ -26,34 +26,36 @@ final class CallLimits {
         users = TokenBuckets(rate: rates.user)
     }
 
-    /// Counts a call; returns why it isn't served.
+    /// Charges a request to the limits, and returns the failure if it exceeds one.
     func refusal(
         of method: RPCMethod, on connection: some ClientConnection, by principal: Principal?
     ) -> RequestFailure? {
         guard method.isLimited else { return nil }
         let now = loop.now
-        // One port of a client's machine is one connection, also to the gateway, where each call counts as
-        // a connection of its own.
+        // Connections are identified by remote address and port, because the gateway presents each
+        // request as a separate `ClientConnection`.
         if rates.connection > 0, let address = connection.remoteAddress,
             !connections.take(address, now: now)
         {
             return RequestFailure(
                 .tooManyRequests,
                 detail:
-                    "a connection may make \(rates.connection) calls a second (--connection-rate-limit)"
+                    "the connection exceeded \(rates.connection) requests per second "
+                    + "(--connection-rate-limit)"
             )
         }
         if rates.user > 0, let name = principal?.name, !name.isEmpty, !users.take(name, now: now) {
             return RequestFailure(
                 .tooManyRequests,
-                detail: "a user may make \(rates.user) calls a second (--user-rate-limit)")
+                detail: "the user exceeded \(rates.user) requests per second (--user-rate-limit)")
         }
         return nil
     }
 }
 
 extension RPCMethod {
-    /// Whether the call counts. Without renewals services would vanish, and probes cost nothing.
+    /// Whether rate limits apply to the method. Rejecting lease renewals would deregister services,
+    /// and health checks are cheap.
     fileprivate var isLimited: Bool {
         switch self {
         case .leaseKeepAlive, .healthCheck, .healthWatch: false
@@ -62,9 +64,11 @@ extension RPCMethod {
     }
 }
 
-/// A bucket for each key: it holds as many tokens as come in a second, and each call takes one.
+/// One token bucket per key. A bucket holds one second's worth of tokens, and each request takes
+/// one.
 struct TokenBuckets<Key: Hashable> {
-    /// Buckets at which full ones are thrown away: they are as good as new ones.
+    /// The bucket count at which full buckets are discarded. A full bucket is equivalent to a new
+    /// one.
     private static var sweepCount: Int { 1_024 }
 
     private struct Bucket {
@@ -76,13 +80,13 @@ struct TokenBuckets<Key: Hashable> {
     private var buckets: [Key: Bucket] = [:]
     private var sweepAt = sweepCount
 
-    /// - Parameter rate: tokens a second.
+    /// - Parameter rate: The refill rate in tokens per second.
     init(rate: Int) { self.rate = Double(rate) }
 
-    /// How many are kept.
+    /// The number of buckets in memory.
     var count: Int { buckets.count }
 
-    /// Takes a token; false if there is none.
+    /// Takes a token from the key's bucket. Returns false if the bucket is empty.
     mutating func take(_ key: Key, now: NIODeadline) -> Bool {
         var bucket = buckets[key] ?? Bucket(tokens: rate, at: now)
         bucket.tokens = tokens(in: bucket, now: now)

@@ -1,66 +1,69 @@
 import HTTP2
 import NIOCore
 
-/// A client's connection, as what serves its calls sees it: one with many streams that speaks gRPC, or
-/// a single call of the JSON gateway.
+/// A client connection as the request handlers see it: either a gRPC connection with many streams,
+/// or a single request of the JSON gateway.
 ///
-/// Answers gather until `flush`. What is sent on a stream that is gone is dropped silently.
+/// Responses are buffered until `flush`. Output for a closed stream is dropped silently.
 protocol ClientConnection: AnyObject {
-    /// What `EtcdService` keeps for the connection.
+    /// The per-connection state of `EtcdService`.
     var attachment: AnyObject? { get set }
-    /// The common name in the client's certificate, if it showed one that is in order.
+    /// The common name of the client's certificate, if the client presented a valid one.
     var certificateName: String? { get }
     /// False once nothing more can be sent.
     var isOpen: Bool { get }
-    /// Bytes that the client has yet to take, and bytes of its incomplete requests.
+    /// The sizes of the unsent output and of the partially received requests.
     var bufferedBytes: (unsent: Int, partial: Int) { get }
     /// Stops or resumes reading from the client. Returns whether reading is now paused.
     func pauseReading(_ isPaused: Bool) -> Bool
     /// Starts or stops failing large requests before all of their bytes have arrived.
     func rejectLargeRequests(_ rejects: Bool)
-    /// True when the socket has taken all but what waits for the client.
+    /// True when all output has been written to the socket, except output that is blocked on the
+    /// client.
     var hasSentAll: Bool { get }
 
-    /// Where the client is; nil once the connection is gone.
+    /// The client's address; nil once the connection is closed.
     var remoteAddress: SocketAddress? { get }
-    /// When the latest message came, in nanoseconds of the system's clock.
+    /// The arrival time of the latest message, in nanoseconds of the system clock.
     var lastReadNanoseconds: UInt64 { get }
-    /// Bytes that came over gRPC, and left.
+    /// Total gRPC bytes received and sent.
     var receivedBytes: UInt64 { get }
     var sentBytes: UInt64 { get }
 
-    /// Bytes that wait on one stream; 0 when it is gone. A stream on which more than
-    /// `HTTP2Limits.drainedBytes` waited is told as drained when it falls to that.
+    /// Returns the unsent bytes of one stream, or 0 if it is closed. A stream whose backlog
+    /// exceeded `HTTP2Limits.drainedBytes` is reported as drained when the backlog falls to that
+    /// size.
     func unsentBytes(_ stream: StreamID) -> Int
-    /// The number that the service keeps with a stream; nil when the stream is gone.
+    /// Returns the tag that the service stored with a stream, or nil if the stream is closed.
     func tag(of stream: StreamID) -> UInt64?
     func setTag(_ stream: StreamID, _ tag: UInt64)
 
-    /// Answers with one message and status OK.
+    /// Responds with one message and status OK.
     func sendUnary(_ stream: StreamID, _ message: [UInt8])
     /// Whether messages are converted to another format. A streamed message in pieces must then go
     /// through `measureMessage` before `beginMessage`, because its converted size is sent first.
     var isTranscoding: Bool { get }
     func measureMessage(_ stream: StreamID, _ piece: [UInt8])
-    /// Begins a message whose bytes come with `continueMessage`. `finish` ends a unary answer.
+    /// Begins a message whose bytes follow in `continueMessage`. End a unary response with
+    /// `finish`.
     @discardableResult
     func beginMessage(_ stream: StreamID, byteCount: Int) -> Bool
     @discardableResult
     func continueMessage(_ stream: StreamID, _ bytes: [UInt8]) -> Bool
-    /// Sends one message of a streamed answer. False when the stream is gone.
+    /// Sends one message of a streaming response. Returns false if the stream is closed.
     @discardableResult
     func sendMessage(_ stream: StreamID, _ message: [UInt8]) -> Bool
-    /// Ends an answer after everything sent before.
+    /// Ends a response with a status, after all output that is already queued.
     func finish(
         _ stream: StreamID, _ status: GRPCStatus, trailers: [(name: String, value: String)])
-    /// Ends a stream whose client takes nothing of what is sent.
+    /// Resets a stream whose client has stopped reading.
     func reset(_ stream: StreamID)
 
-    /// Sends what has gathered.
+    /// Sends the buffered output.
     func flush()
-    /// Lets open streams end, and no others begin.
+    /// Rejects new streams and lets open streams finish.
     func shutDownGracefully()
-    /// Closes the connection at once.
+    /// Closes the connection immediately.
     func close()
 }
 
@@ -80,7 +83,7 @@ extension GRPCServerConnection: ClientConnection {
     func measureMessage(_ stream: StreamID, _ piece: [UInt8]) {}
 }
 
-/// Bytes between this member and its gRPC clients.
+/// Byte counters for the traffic between this member and its gRPC clients.
 struct ClientTraffic {
     private(set) var receivedBytes: UInt64 = 0
     private(set) var sentBytes: UInt64 = 0

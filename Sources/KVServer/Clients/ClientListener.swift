@@ -4,7 +4,8 @@ import NIOCore
 import Replica
 import SocketTransport
 
-/// The clients' port: HTTP/2 goes to the gRPC services, HTTP/1.1 to its endpoints.
+/// Listens on the client addresses, and routes HTTP/2 to the gRPC services and HTTP/1.1 to the HTTP
+/// endpoints.
 final class ClientListener {
     private let loop: SocketLoop
     private let service: EtcdService
@@ -40,7 +41,7 @@ final class ClientListener {
             drainedBytes: limits.drainedBytes)
         connections = HTTPConnections(loop: loop)
         router = HTTPRouter(origins: Origins(allowed: configuration.allowedOrigins))
-        // On the clients' addresses, and on those of --listen-metrics-urls.
+        // Health and metrics are served on both the client addresses and --listen-metrics-urls.
         let monitoringRouter = HTTPRouter()
         for router in [router, monitoringRouter] {
             HealthEndpoints(
@@ -62,9 +63,9 @@ final class ClientListener {
     /// A message may be this much larger than the largest request, as in etcd.
     static let messageOverheadBytes = 512 << 10
 
-    /// Binds the addresses.
+    /// Binds the client addresses.
     ///
-    /// - Throws: what `SocketListener` throws of the first that can't be bound.
+    /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
         let (service, router, limits, logger) = (service, router, limits, logger)
         let (connections, rotation) = (connections, rotation)
@@ -79,10 +80,11 @@ final class ClientListener {
                         let http = connections.streamServer(router, on: channel, logger: logger)
                         let handler = GRPCServerHandler(
                             service: service, limits: limits, rotation: rotation, plainHTTP: http)
-                        // gRPC clients connect ahead of their first call, which may never come.
-                        // From the preface on, `IdleConnections` checks that they are alive.
+                        // A gRPC client may connect long before its first request, or never send
+                        // one. After the preface, `IdleConnections` checks that the client is
+                        // alive.
                         deadline.isMet = { [weak handler] in handler?.hasReceivedPreface == true }
-                        // A `SocketListener` makes no other.
+                        // A `SocketListener` creates only `SocketChannel`s.
                         try handler.serve(channel as! SocketChannel)
                     },
                     http1: { channel in
@@ -104,7 +106,7 @@ final class ClientListener {
         }
     }
 
-    /// Whether every accepted call has been answered.
+    /// Whether every accepted request has received its response.
     var isIdle: Bool { service.isIdle }
 
     func stopAccepting() {
@@ -114,14 +116,14 @@ final class ClientListener {
         service.stopAccepting()
     }
 
-    /// Sends what is left and closes every connection.
+    /// Flushes and closes every connection.
     func close() { service.closeAll() }
 }
 
 extension GRPCServerHandler: DirectHandler {
-    /// Serves a connection on which nothing but TLS stands before it.
+    /// Adds the handler to a channel whose pipeline is empty or contains only TLS.
     func serve(_ channel: SocketChannel) throws {
-        // The service hears of the connection when the handler is added, and may ask for the name.
+        // Adding the handler notifies the service, which may read the certificate name.
         certificateName = channel.certificateName
         try channel.pipeline.syncOperations.addHandler(self)
         guard !channel.isSecured else { return }

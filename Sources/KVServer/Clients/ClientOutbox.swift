@@ -2,16 +2,16 @@ import EtcdWire
 import HTTP2
 import Replica
 
-/// What is on its way to clients: one write per connection for everything that a turn of the replica
-/// answered.
+/// Batches output to clients, so that all responses from one turn of the replica take one write per
+/// connection.
 final class ClientOutbox {
-    /// Names node, cause and remedy beside an error.
+    /// The trailer that adds the member, the cause and the remedy to an error.
     static let detailTrailer = "martlet-detail"
 
     private let nodeName: String
     let journal: CallJournal
     @exclusivity(unchecked) private var sessions: [ClientSession] = []
-    /// The array that `sessions` changes places with while it is sent.
+    /// Swapped with `sessions` during `send`, to reuse both buffers.
     @exclusivity(unchecked) private var spare: [ClientSession] = []
 
     init(nodeName: String, journal: CallJournal) {
@@ -19,14 +19,14 @@ final class ClientOutbox {
         self.journal = journal
     }
 
-    /// The session has something to send at the end of this turn.
+    /// Marks the session to be flushed at the end of this turn.
     func add(_ session: ClientSession) {
         guard !session.isInOutbox else { return }
         session.isInOutbox = true
         sessions.append(session)
     }
 
-    /// Sends what the turn brought.
+    /// Flushes the connections that have output from this turn.
     func send() {
         guard !sessions.isEmpty else { return }
         swap(&sessions, &spare)
@@ -38,7 +38,7 @@ final class ClientOutbox {
         spare.removeAll(keepingCapacity: true)
     }
 
-    /// Ends a stream with an error, and notes it.
+    /// Ends a stream with an error and records the outcome.
     func refuse(
         _ stream: StreamID, _ failure: RequestFailure, on connection: any ClientConnection
     ) {
@@ -46,7 +46,7 @@ final class ClientOutbox {
         tell(stream, failure, on: connection)
     }
 
-    /// Ends a stream after everything sent before, and notes it.
+    /// Ends a stream after its queued output and records the outcome.
     func finish(_ stream: StreamID, _ status: GRPCStatus, on connection: any ClientConnection) {
         note(stream, status, on: connection)
         connection.finish(stream, status)
@@ -56,13 +56,13 @@ final class ClientOutbox {
         _ stream: StreamID, _ status: GRPCStatus, detail: String = "",
         on connection: any ClientConnection
     ) {
-        // One that is gone was noted when its client gave it up.
+        // A closed stream was already recorded when its client cancelled it.
         guard let tag = connection.tag(of: stream) else { return }
         journal.ended(StreamTag(bits: tag).method, status, detail: detail, stream, on: connection)
     }
 
-    /// Ends a stream with an error. Clients match the status text literally; node, cause and remedy
-    /// travel beside it.
+    /// Ends a stream with an error. Clients match the status text literally, so the member, cause
+    /// and remedy go in a separate trailer.
     func tell(
         _ stream: StreamID, _ failure: RequestFailure, on connection: any ClientConnection
     ) {

@@ -5,38 +5,38 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// A client's connection, with what the server keeps for it.
+/// The server's state for one client connection.
 final class ClientSession {
     let connection: any ClientConnection
     let account: ClientAccount
     private let usageTable: UsageTable
-    /// Where its load is counted: under its address, and the user of its latest login.
+    /// The row charged for this connection's load, keyed by its address and most recent user.
     private var usageRow: UsageTable.Row
-    /// What has not been added to that row yet.
+    /// Traffic that has not been added to `usageRow` yet.
     @exclusivity(unchecked) var traffic: UsageTable.Traffic = UsageTable.Traffic()
     @exclusivity(unchecked) private var usageUser: Principal?
-    /// Password checks and value checks that wait for their thread.
+    /// Password checks and value validations that are waiting for a worker thread.
     var jobs: [StreamID: Cancellation] = [:]
     private let outbox: ClientOutbox
     private let ranges: RangeCalls
     var watches: [StreamID: WatchStream] = [:]
-    /// Calls about locks and elections.
+    /// Open lock and election requests.
     var coordination: [StreamID: CoordinationCall] = [:]
-    /// Who calls where no token says it; nil for nobody.
+    /// The principal of requests without a token; nil if they are anonymous.
     private let owner: Principal?
-    /// Who calls on streams that came with a token.
+    /// The principals of streams that carried a token.
     @exclusivity(unchecked) private var principals: [StreamID: Principal] = [:]
-    /// The same for the newest of those streams. A unary call's message usually follows its headers
-    /// directly, so most calls never reach `principals`.
+    /// The principal of the newest stream with a token. A unary request's message usually follows
+    /// its headers directly, so most requests never reach `principals`.
     @exclusivity(unchecked) private var newest: (stream: StreamID, principal: Principal)?
-    /// The token of the previous call.
+    /// The token of the previous request.
     var lastToken: TokenDesk.Known?
-    /// What entries say of changes that are people's, by the stream that asks for them.
+    /// The encoded `EntryExtras` with the reason for a manual change, by stream.
     private var notes: [StreamID: [UInt8]] = [:]
-    /// Streams whose client wants to be told when there is no leader.
+    /// Streams that must fail when the cluster has no leader.
     var leaderBound: Set<StreamID> = []
     var silence = IdleConnections.Silence()
-    /// Calls that are being traced.
+    /// The open spans of traced requests.
     @exclusivity(unchecked) var spans: [StreamID: OpenSpan] = [:]
     @exclusivity(unchecked) var isInOutbox = false
 
@@ -53,7 +53,7 @@ final class ClientSession {
         self.ranges = ranges
     }
 
-    /// The connection is closed.
+    /// Releases the account and the usage row after the connection has closed.
     func close() {
         account.close()
         usageTable.leave(updatedUsageRow())
@@ -70,12 +70,12 @@ final class ClientSession {
         usageTable.noteRenewal(of: request.id, in: usageRow)
     }
 
-    /// Where the client is, as entries say it.
+    /// The client's address, encoded as `EntryExtras` for log entries.
     private(set) lazy var origin = EntryExtras(
         address: Array((connection.remoteAddress?.text ?? "").utf8)
     ).encode()
 
-    /// Notes who calls on a stream, from its beginning to its end.
+    /// Records the principal of a stream for the stream's lifetime.
     func note(_ principal: Principal, on stream: StreamID) {
         if let newest { principals[newest.stream] = newest.principal }
         newest = (stream, principal)
@@ -85,13 +85,13 @@ final class ClientSession {
         usageRow = usageTable.join(address: connection.remoteAddress, user: principal.name)
     }
 
-    /// Who calls on a stream; nil for nobody.
+    /// Returns the principal of a stream, or nil if it is anonymous.
     func principal(on stream: StreamID) -> Principal? {
         if let newest, newest.stream == stream { return newest.principal }
         return principals.isEmpty ? owner : principals[stream] ?? owner
     }
 
-    /// Who calls on a stream that brings one message.
+    /// Returns and removes the principal of a unary request's stream.
     func takePrincipal(on stream: StreamID) -> Principal? {
         let principal = principal(on: stream)
         forgetPrincipal(on: stream)
@@ -106,17 +106,18 @@ final class ClientSession {
         }
     }
 
-    /// Notes why the caller makes a change on a stream that brings one message.
+    /// Records the reason that the client gave for the change in a unary request.
     func note(reason: String, on stream: StreamID) {
         notes[stream] = EntryExtras(reason: Array(reason.utf8)).encode()
     }
 
-    /// What entries say of a change on a stream, besides where it comes from; empty for a program's.
+    /// Returns and removes the encoded reason for a stream's change. It is empty for an automated
+    /// change.
     func takeNote(on stream: StreamID) -> [UInt8] {
         notes.isEmpty ? [] : notes.removeValue(forKey: stream) ?? []
     }
 
-    /// The stream is over.
+    /// Discards the state of a finished stream.
     func forget(_ stream: StreamID) {
         watches.removeValue(forKey: stream)?.endBacklog()
         if !coordination.isEmpty { coordination[stream] = nil }
@@ -125,7 +126,7 @@ final class ClientSession {
         leaderBound.remove(stream)
     }
 
-    /// Ends a unary call that the replica had.
+    /// Fails a unary request that was submitted to the replica.
     func fail(_ call: UnaryCallTag, _ failure: RequestFailure, _ past: CallPast) {
         outbox.journal.ended(
             call, failure.loggedStatus, detail: failure.detail, of: self, past)
@@ -133,7 +134,7 @@ final class ClientSession {
         outbox.add(self)
     }
 
-    /// Ends a unary call whose answer was sent piece by piece.
+    /// Ends a unary request whose response was sent in chunks.
     func finish(_ call: UnaryCallTag, _ past: CallPast) {
         outbox.journal.ended(call, .ok, of: self, past)
         connection.finish(call.stream, .ok)
@@ -143,7 +144,7 @@ final class ClientSession {
         spans.isEmpty ? nil : spans.removeValue(forKey: stream)
     }
 
-    /// Ends a stream after everything sent before.
+    /// Ends a stream after its queued output.
     func finish(_ stream: StreamID, _ status: GRPCStatus) {
         outbox.finish(stream, status, on: connection)
     }
@@ -155,7 +156,7 @@ final class ClientSession {
     }
 }
 
-/// Answers to the unary calls of this client; each call's tag is a `UnaryCallTag`.
+/// Delivers the responses to this client's unary requests. Each tag is a `UnaryCallTag`.
 extension ClientSession: RangeStreamingCaller {
     func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast) {
         let call = UnaryCallTag(bits: tag)

@@ -6,8 +6,8 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// The API's services: brings each stream to what serves it, whether it came over gRPC or through the
-/// JSON gateway. One object for all connections of the event loop.
+/// Dispatches each gRPC or JSON gateway stream to its handler. One instance serves all connections
+/// of the event loop.
 final class EtcdService: GRPCService {
     private let replica: ReplicaLoop
     private let host: HostWatch
@@ -30,7 +30,7 @@ final class EtcdService: GRPCService {
     let budget: MemoryBudget
     private let usageTable: UsageTable
     private let journal: CallJournal
-    /// Of connections that are closed.
+    /// The traffic of closed connections.
     private var formerTraffic = ClientTraffic()
 
     init(
@@ -73,10 +73,10 @@ final class EtcdService: GRPCService {
         }
     }
 
-    /// Whether every accepted call has been answered.
+    /// Whether every accepted request has received its response.
     var isIdle: Bool { replica.callCount == 0 && ranges.isIdle && passwords.isIdle }
 
-    /// Sends what a turn of the replica brought.
+    /// Sends the responses from one turn of the replica.
     func turnEnded() { outbox.send() }
 
     // MARK: - Connections
@@ -89,27 +89,28 @@ final class EtcdService: GRPCService {
         connection.attachment = session
     }
 
-    /// The user that a client's certificate names. As in etcd it doesn't speak for calls of the gateway: a
-    /// browser shows its certificate to the member whatever page has it make the call.
+    /// Returns the user named by the client's certificate. As in etcd, certificates do not
+    /// authenticate gateway requests, because a browser presents its certificate for requests from
+    /// any web page.
     private func owner(of connection: some ClientConnection) -> Principal? {
         guard certificatesNameUsers, connection is GRPCServerConnection,
             let name = connection.certificateName, !name.isEmpty
         else { return nil }
-        // No user has a longer name, and a log entry could not hold every such name.
+        // User names cannot be this long, and a log entry could not hold an arbitrarily long name.
         guard name.utf8.count <= AuthState.maximumNameBytes else { return .impostor }
         return Principal(name: Array(name.utf8), provenAt: .max)
     }
 
     private func session(of connection: any ClientConnection) -> ClientSession {
         guard let session = connection.attachment as? ClientSession else {
-            preconditionFailure("a connection has its session from its opening to its end")
+            preconditionFailure("an open connection must have a session")
         }
         return session
     }
 
     func connectionFailed(_ connection: GRPCServerConnection, _ error: HTTP2ConnectionError) {
         logger.warning(
-            "closing a client's connection: \(error.reason)",
+            "closing a client connection: \(error.reason)",
             metadata: ["from": "\(connection.remoteAddress?.text ?? "?")"])
     }
 
@@ -118,12 +119,12 @@ final class EtcdService: GRPCService {
         sessions.removeValue(forKey: ObjectIdentifier(connection))?.close()
     }
 
-    /// Open connections of gRPC clients.
+    /// The number of open gRPC connections.
     var connectionCount: Int {
         sessions.values.count { $0.connection is GRPCServerConnection }
     }
 
-    /// What came over gRPC and left since the start.
+    /// Total gRPC traffic since the member started.
     var traffic: ClientTraffic {
         sessions.values.reduce(into: formerTraffic) { $0.add($1.connection) }
     }
@@ -229,16 +230,16 @@ final class EtcdService: GRPCService {
         }
     }
 
-    /// The client has said all it will.
+    /// Handles the end of the client's side of a stream.
     func requestEnded(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
         let tag = StreamTag(bits: tag)
         switch ServedCall(tag.method) {
         case .replica: unaryCalls.ended(stream, tag, of: session(of: connection))
         case .keepAlive: keepAlives.ended(tag.number)
-        // A client that listens needn't speak any more.
+        // A watch continues after the client half-closes its stream.
         case .watch, .healthWatch: break
         case .coordination: session(of: connection).coordination[stream]?.ended()
-        // Nothing happens if it was answered.
+        // This has no effect if the response was already sent.
         case .local: session(of: connection).finish(stream, .withoutMessage)
         case .auth, .valueCheck: WaitingCall.ended(stream, tag, of: session(of: connection))
         case .snapshot, nil: break
@@ -250,7 +251,7 @@ final class EtcdService: GRPCService {
         let tag = StreamTag(bits: tag)
         giveUp(stream, tag, of: session)
         switch ServedCall(tag.method) {
-        // What the replica had knows since when, and is noted with it.
+        // `UnaryCalls.cancel` records these requests, together with their start time.
         case .replica: break
         case .keepAlive, .watch, .coordination, .local, .auth, .valueCheck, .healthWatch, .snapshot,
             nil:
@@ -259,7 +260,7 @@ final class EtcdService: GRPCService {
         session.forget(stream)
     }
 
-    /// Nobody waits any more for what a stream asked for.
+    /// Cancels the pending work of a stream.
     private func giveUp(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
         switch ServedCall(tag.method) {
         case .replica: unaryCalls.cancel(stream, tag, of: session)
@@ -288,7 +289,7 @@ final class EtcdService: GRPCService {
         if account.partialBytes != connection.partialMessageBytes { account.measure() }
     }
 
-    // MARK: - What needs no replica
+    // MARK: - Requests served without the replica
 
     private func answer(
         _ method: RPCMethod, by call: LocalCall, _ message: [UInt8], on stream: StreamID,
@@ -314,7 +315,7 @@ final class EtcdService: GRPCService {
         }
     }
 
-    /// Only root may learn which accounts are unprotected.
+    /// Builds the extra status fields. Only root may see which users have an empty password.
     private func details(for principal: Principal?, withClients: Bool) -> MemberDetails {
         var details = host.report
         if withClients {
@@ -338,7 +339,7 @@ final class EtcdService: GRPCService {
         return details
     }
 
-    /// The health is told once: it doesn't change before the connection ends.
+    /// Sends the health status once, because it does not change while the connection is open.
     private func watchHealth(
         _ message: [UInt8], on stream: StreamID, of connection: any ClientConnection
     ) {
@@ -362,7 +363,7 @@ final class EtcdService: GRPCService {
             queue: downloads)
         guard !downloads.add(download) else { return }
         let detail: String =
-            "\(SnapshotDownloads.maxWaiting) snapshots wait to be downloaded; retry later"
+            "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"
         outbox.refuse(stream, RequestFailure(.tooManyRequests, detail: detail), on: connection)
     }
 
@@ -383,9 +384,9 @@ final class EtcdService: GRPCService {
         outbox.send()
     }
 
-    // MARK: - The end
+    // MARK: - Shutdown
 
-    /// Takes no more streams; those that may never end by themselves are ended.
+    /// Rejects new streams, and fails watches, locks and elections, which could stay open forever.
     func stopAccepting() {
         for session in sessions.values {
             for watch in session.watches.values { watch.fail(RequestFailure(.stopped)) }
@@ -409,8 +410,8 @@ extension EtcdError {
         EtcdError(
             code: .invalidArgument,
             message: """
-                martlet: the reason has \(count) bytes, \(EntryExtras.maximumReasonBytes) are allowed; put \
-                the rest where it points to
+                martlet: the reason has \(count) bytes, but the limit is \
+                \(EntryExtras.maximumReasonBytes); shorten it or link to the details
                 """)
     }
 }

@@ -2,17 +2,17 @@ import HTTP2
 import Logging
 import NIOCore
 
-/// Says something on connections that have been silent: it keeps them known to whatever stands between
-/// (a NAT forgets a silent one within minutes), and a client that vanished doesn't answer.
+/// Pings idle connections and closes those that do not respond. The pings also keep NAT mappings
+/// alive, which expire within minutes on an idle connection.
 final class IdleConnections {
-    /// How often it looks.
+    /// The time between checks.
     static let interval = TimeAmount.seconds(10)
-    /// Looks in a row that find a connection silent before the client is asked for a sign of life.
+    /// The number of consecutive idle checks after which the client is pinged.
     static let looksBeforePing = 3
-    /// Looks in a row after which the connection is closed.
+    /// The number of consecutive idle checks after which the connection is closed.
     static let looksBeforeClose = 5
 
-    /// What one connection was like when it was last looked at.
+    /// A connection's activity as of the last check.
     struct Silence {
         fileprivate var readCount = 0
         fileprivate var looks = 0
@@ -22,7 +22,7 @@ final class IdleConnections {
     private let logger: Logger
     private let sessions: () -> [ClientSession]
 
-    /// Looks at what `sessions` returns, until the loop ends.
+    /// Starts checking the connections that `sessions` returns, until the loop stops.
     init(loop: any EventLoop, logger: Logger, sessions: @escaping () -> [ClientSession]) {
         self.loop = loop
         self.logger = logger
@@ -46,9 +46,10 @@ final class IdleConnections {
     }
 
     private func look(at session: ClientSession) {
-        // A call of the JSON gateway can't be asked: over HTTP/1.1 the kernel looks for its client.
+        // A JSON gateway request cannot be pinged. Over HTTP/1.1, TCP keepalive detects a dead
+        // client.
         guard let connection = session.connection as? GRPCServerConnection else { return }
-        // Before the first request, trickling the bytes of a frame is no sign of life.
+        // Before the first request, slowly sending the bytes of a frame does not count as activity.
         let isStalled = !connection.hasSeenRequest && connection.hasPartialInput
         guard isStalled || connection.readCount == session.silence.readCount else {
             session.silence = Silence(readCount: connection.readCount)
@@ -58,7 +59,7 @@ final class IdleConnections {
         if session.silence.looks == Self.looksBeforePing { connection.ping() }
         if session.silence.looks >= Self.looksBeforeClose {
             logger.info(
-                "closing a connection whose client doesn't answer",
+                "closing an idle connection whose client does not respond to pings",
                 metadata: ["from": "\(connection.remoteAddress?.text ?? "?")"])
             connection.close()
         }

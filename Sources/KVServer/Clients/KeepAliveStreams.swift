@@ -4,8 +4,8 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Streams on which clients renew leases: one answer for each message, in whatever order the
-/// replica gives them.
+/// Serves lease keep-alive streams. Each request gets one response, in the order in which the
+/// replica produces them.
 final class KeepAliveStreams {
     private let replica: ReplicaLoop
     private let outbox: ClientOutbox
@@ -16,7 +16,7 @@ final class KeepAliveStreams {
         self.outbox = outbox
     }
 
-    /// A stream begins; returns its tag's number.
+    /// Registers a new stream and returns the number for its tag.
     func begin(_ stream: StreamID, _ head: RequestHead, of session: ClientSession) -> UInt64 {
         let number = streams.nextNumber
         return streams.append(
@@ -25,7 +25,7 @@ final class KeepAliveStreams {
             ) { [unowned self] in _ = streams.remove(number) })
     }
 
-    /// Renews a lease.
+    /// Submits a lease renewal to the replica.
     func received(_ message: [UInt8], _ number: UInt64) {
         guard let stream = streams[number] else { return }
         stream.owedCount += 1
@@ -35,28 +35,27 @@ final class KeepAliveStreams {
             timeoutMicroseconds: stream.timeoutMicroseconds, for: stream)
     }
 
-    /// The client has said all; it may be owed answers.
+    /// Handles the client's half-close. The stream ends once all pending renewals have a response.
     func ended(_ number: UInt64) {
         guard let stream = streams[number] else { return }
         stream.hasEnded = true
         stream.finishIfAnswered()
     }
 
-    /// The client is gone; answers to its renewals find nobody.
+    /// Removes a cancelled stream. Responses to its pending renewals are dropped.
     func cancel(_ number: UInt64) { streams.remove(number)?.isOver = true }
 }
 
-/// One such stream.
+/// One lease keep-alive stream.
 private final class KeepAliveStream: ReplicaCaller {
     private let stream: StreamID
     let session: ClientSession
-    /// How long the client waits for each answer; nil if it didn't say.
+    /// The client's timeout for each renewal; nil if it set none.
     let timeoutMicroseconds: Microseconds?
     private let outbox: ClientOutbox
     private let forget: () -> Void
-    /// Who renews leases here.
     var principal: Principal? { session.principal(on: stream) }
-    /// Renewals that aren't answered.
+    /// The number of renewals that await a response.
     @exclusivity(unchecked) var owedCount = 0
     @exclusivity(unchecked) var hasEnded = false
     @exclusivity(unchecked) var isOver = false
@@ -81,7 +80,7 @@ private final class KeepAliveStream: ReplicaCaller {
         outbox.add(session)
     }
 
-    /// One renewal that fails ends the stream, as in etcd.
+    /// Ends the stream at the first failed renewal, as etcd does.
     func failed(_ tag: UInt64, _ failure: RequestFailure, _ past: CallPast) {
         guard !isOver else { return }
         session.refuse(stream, failure)

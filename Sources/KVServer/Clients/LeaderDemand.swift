@@ -3,20 +3,21 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// What becomes of streams whose clients want an error while there is no leader (`hasleader`). An
-/// election is no reason for one: clients that open a stream anew at once would give up for good.
-/// So new streams are refused after a whole election timeout without a leader, and standing ones
-/// end after three.
+/// Decides when streams that require a leader (`hasleader` metadata) fail.
+///
+/// An ordinary election must not fail them, because a client that reopens its stream immediately
+/// would fail again and give up permanently. New streams are therefore rejected after one election
+/// timeout without a leader, and open streams end after three.
 final class LeaderDemand {
     private static let patience: Int64 = 3
 
     private let loop: any EventLoop
     private let electionTimeout: TimeAmount
     private let endStreams: () -> Void
-    /// Since when there has been none; nil while there is one.
+    /// The time at which the leader was lost; nil while there is a leader.
     private var lostAt: NIODeadline?
 
-    /// `endStreams` ends those that stand.
+    /// - Parameter endStreams: Fails the open streams that require a leader.
     init(loop: any EventLoop, electionTimeout: TimeAmount, endStreams: @escaping () -> Void) {
         self.loop = loop
         self.electionTimeout = electionTimeout
@@ -24,7 +25,7 @@ final class LeaderDemand {
         leaderChanged(to: nil)
     }
 
-    /// Whether a new stream is refused.
+    /// Whether a new stream that requires a leader is rejected.
     var isUnmet: Bool { lostAt.map { loop.now - $0 >= electionTimeout } ?? false }
 
     func leaderChanged(to leader: MemberID?) {

@@ -3,14 +3,15 @@ import HTTP2
 import KVCore
 import Replica
 
-/// Calls that a member answers at once from what it says of itself.
+/// Requests that a member serves immediately from its local status.
 enum LocalCall {
     case status
     case hash
     case defragment
     case healthCheck
 
-    /// Who is answered while users count: everybody (nil), all users (false), or root alone (true).
+    /// The access required with authentication enabled: none (nil), any user (false) or root
+    /// (true).
     var needsRoot: Bool? {
         switch self {
         case .healthCheck: nil
@@ -19,7 +20,7 @@ enum LocalCall {
         }
     }
 
-    /// The answer's message.
+    /// Returns the encoded response.
     func answer(
         _ message: [UInt8], from status: MemberStatus, details: @autoclosure () -> MemberDetails
     ) throws(EtcdError) -> [UInt8] {
@@ -29,15 +30,16 @@ enum LocalCall {
             var answer = status.header()
             WireWriter.appendUInt64(2, status.stateHash & 0xffff_ffff, to: &answer)
             return answer
-        // Memory is given back as it becomes free; there is nothing to do, and that succeeds.
+        // Memory is released as it becomes free, so defragmentation succeeds without doing
+        // anything.
         case .defragment: return status.header()
         case .healthCheck: return try HealthStatus.answer(message)
         }
     }
 }
 
-/// `grpc.health.v1.Health`: whether this process serves, for load balancers and probes. As in etcd
-/// it says so with and without a leader.
+/// The status in `grpc.health.v1.Health`, for load balancers and probes. As in etcd, a running
+/// member reports `serving` whether or not it has a leader.
 enum HealthStatus: UInt64 {
     case serving = 1
     case notServing = 2
@@ -49,7 +51,8 @@ enum HealthStatus: UInt64 {
         return message
     }
 
-    /// Only the server as a whole, which has no name, has a health.
+    /// Returns whether the request names the empty service, which means the whole server. No other
+    /// service has a health status.
     static func isKnown(service request: [UInt8]) throws(EtcdError) -> Bool {
         do throws(WireError) {
             var reader = WireReader(request[...])
@@ -76,17 +79,18 @@ enum HealthStatus: UInt64 {
 }
 
 extension MemberStatus {
-    /// A message with the header alone.
+    /// Returns a response that contains only the header.
     func header() -> [UInt8] {
         var message: [UInt8] = []
         responseHeader.appendField(to: &message)
         return message
     }
 
-    /// The answer to Maintenance.Status.
+    /// Returns the response to Maintenance.Status.
     ///
-    /// A database file that grows and is never full doesn't exist here: what counts towards the quota is both
-    /// its size and what of it is in use, so that their difference, which etcd's users defragment away, is 0.
+    /// Martlet has no database file with unused pages. It reports the bytes counted against the
+    /// quota as both the database size and the size in use, so their difference, which prompts etcd
+    /// operators to defragment, is 0.
     fileprivate func response(_ host: MemberDetails) -> [UInt8] {
         var message = header()
         WireWriter.appendString(2, Version.etcdAPI, to: &message)
@@ -112,7 +116,7 @@ extension MemberStatus {
 }
 
 extension Alarm {
-    /// As etcd lists it among a member's errors.
+    /// The alarm as etcd formats it in a member's status errors.
     fileprivate var text: String {
         let name =
             switch kind {

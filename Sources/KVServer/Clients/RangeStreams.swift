@@ -5,33 +5,34 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// Large ranges on their way to clients: a thread reads them step by step, no faster than each
-/// client takes the bytes. Belongs to the event loop.
+/// Streams large ranges to clients. A worker thread reads each range in steps, no faster than its
+/// client receives the bytes. Use this class only on the event loop.
 ///
-/// The thread owns every view, so that the loop never has to take one apart. A slow client holds
-/// one chunk for each range, and no view.
+/// The thread owns every view, so the loop never has to free one. A slow client holds one chunk per
+/// range and no view.
 final class RangeStreams {
-    /// Keys visited in one step, which is a millisecond or two of the thread's time.
+    /// The number of keys visited in one step, which takes the thread one or two milliseconds.
     static let visitsPerStep = 16_384
-    /// Bytes of one step, which its last key-value may exceed.
+    /// The target size of a chunk. The chunk's last key-value pair may exceed it.
     static let chunkBytes = 256 << 10
-    /// Age at which a view is replaced by a newer one.
+    /// The age at which a view is replaced by a newer one.
     static let viewAge = TimeAmount.seconds(1)
-    /// How long a client may take nothing.
+    /// The timeout for a client that has stopped reading.
     static let stallLimit = TimeAmount.seconds(60)
-    /// How long a range in an order of its own, which refers to all its key-values, may take.
+    /// The time limit for a range with a custom sort order, which holds references to all its
+    /// pairs.
     static let sortedLimit = TimeAmount.seconds(60)
-    /// The longest message, as in etcd.
+    /// The maximum response size, as in etcd.
     static let maxMessageBytes = Int(Int32.max)
     private static let sweepInterval = TimeAmount.seconds(1)
 
-    /// A stream and what it holds.
+    /// A stream and the state of its unsent output.
     private struct Outlet {
         let connection: any ClientConnection
         let stream: StreamID
-        /// When the client last took something.
+        /// The last time that the client made progress.
         var progressAt: NIODeadline
-        /// Bytes that waited when they were last looked at.
+        /// The stream's unsent bytes at the last check.
         var unsentBytes = 0
 
         func isStalled(_ now: NIODeadline) -> Bool { now - progressAt > RangeStreams.stallLimit }
@@ -42,23 +43,24 @@ final class RangeStreams {
         let isSorted: Bool
         let startedAt: NIODeadline
         let deadline: NIODeadline
-        /// Whether a step of it is at the thread, or waits for that.
+        /// Whether a step of this range is queued or running.
         var isReading = false
     }
 
-    /// Told when a range was given out as a whole (nil), or why it wasn't.
+    /// Called with nil when the whole range has been passed to the connection, or with the failure.
     var ended: ((RequestID, RequestFailure?) -> Void)?
 
-    /// Told the size of a response before its bytes.
+    /// Called with the size of a response before its bytes are sent.
     var measured: ((RequestID, Int) -> Void)?
 
-    /// Told when a connection has been given more bytes of a range.
+    /// Called after a chunk of a range has been passed to the connection.
     var buffered: ((RequestID) -> Void)?
 
-    /// Whether another step may begin.
+    /// Returns whether the memory budget allows another step.
     var hasMemory: () -> Bool = { true }
 
-    /// Steps that the thread has at a time. Their bytes arrive whatever memory is left by then.
+    /// The maximum number of steps submitted to the thread at a time. Their chunks arrive even if
+    /// the memory budget has run out by then.
     var stepsInFlight: Int = 8
 
     private let loop: any EventLoop
@@ -67,27 +69,29 @@ final class RangeStreams {
     private let thread = WorkThread<RangeReaders>(
         niceness: Node.bulkNiceness, makeState: { RangeReaders() })
     private var open: [RequestID: Open] = [:]
-    /// The next steps, by connection. Those of ranges that have ended are skipped.
+    /// The queued steps, by connection. Steps of ranges that have ended are skipped.
     private var nextSteps: FairQueue<ObjectIdentifier, RequestID> = FairQueue()
     private var stepCount: Int = 0
     private var isRetryScheduled: Bool = false
-    /// Given out as a whole, but not taken by their clients yet.
+    /// Streams whose range has been passed to the connection in full but not yet read by the
+    /// client.
     private var leaving: [Outlet] = []
-    /// Connections that may still hold the ends of ranges which count no more.
+    /// Connections whose socket buffer may still hold the tail of a finished range.
     private var sending: [ObjectIdentifier: any ClientConnection] = [:]
-    /// When the thread got its newest view; nil if it has none.
+    /// The time at which the thread received its newest view; nil if it has none.
     private var viewTakenAt: NIODeadline?
     private var hasReadSinceSweep = false
     private var isSweepScheduled = false
 
-    /// `takeView` gives the present state of the map. Time is the loop's.
+    /// Creates the streamer. `takeView` returns the current state of the map, and all timeouts use
+    /// the loop's clock.
     init(loop: any EventLoop, drainedBytes: Int, takeView: @escaping () -> StoreView) {
         self.loop = loop
         self.drainedBytes = drainedBytes
         self.takeView = takeView
     }
 
-    /// Whether every range has left as a whole.
+    /// Whether every range has been sent completely.
     var isIdle: Bool {
         forgetLeft()
         return open.isEmpty && leaving.isEmpty && sending.isEmpty
@@ -95,9 +99,9 @@ final class RangeStreams {
 
     func close() { thread.close() }
 
-    // MARK: - One range
+    // MARK: - Single ranges
 
-    /// Takes a range up; its call is answered bit by bit, and `ended` in the end.
+    /// Starts sending a range in chunks. `ended` is called when it completes or fails.
     func start(
         _ request: RequestID, _ range: LargeResponse, on view: StoreView, to stream: StreamID,
         of connection: any ClientConnection, timeoutMicroseconds: Microseconds?
@@ -114,13 +118,13 @@ final class RangeStreams {
         scheduleSweep()
     }
 
-    /// Gives a range up.
+    /// Cancels a range without calling `ended`.
     func cancel(_ request: RequestID) {
         guard remove(request) != nil else { return }
         thread.submit { $0.end(request) }
     }
 
-    /// The client has taken nearly all it was given.
+    /// Resumes a range after its client has read nearly all buffered bytes.
     func drained(_ request: RequestID) {
         guard let range = open[request], !range.isReading else { return }
         noteUnsentBytes(request)
@@ -137,7 +141,7 @@ final class RangeStreams {
         if let outlet = open[request]?.outlet { open[request]?.outlet = looked(at: outlet) }
     }
 
-    /// The stream as it is now; whether it made progress shows in what it holds.
+    /// Returns the outlet with its current backlog. A smaller backlog counts as progress at `now`.
     private func looked(at before: Outlet, _ now: NIODeadline? = nil) -> Outlet {
         var outlet = before
         outlet.unsentBytes = outlet.connection.unsentBytes(outlet.stream)
@@ -196,12 +200,12 @@ final class RangeStreams {
         }
         guard var range = open[request] else { return }
         range.isReading = false
-        // From now on it is the client's turn.
+        // The stall timeout starts now, because the next move is the client's.
         range.outlet.progressAt = loop.now
         open[request] = range
         switch result {
         case .failure(let error): end(request, RequestFailure(error, detail: Self.detail(error)))
-        case .success(nil): preconditionFailure("a range that nobody ended is gone")
+        case .success(nil): preconditionFailure("the range thread has no reader for an open range")
         case .success(.measuring): readOn(request)
         case .success(.measured(let byteCount)): begin(request, range, byteCount)
         case .success(.bytes(let bytes, let isLast)):
@@ -210,14 +214,14 @@ final class RangeStreams {
             range.outlet.connection.flush()
             buffered?(request)
             noteUnsentBytes(request)
-            // Above it the stream is told as drained later, if it isn't already.
+            // Above this threshold, `drained` queues the next step, or already has.
             if let now = open[request], !now.isReading, now.outlet.unsentBytes <= drainedBytes {
                 readOn(request)
             }
         }
     }
 
-    /// All bytes are given out, but the client may still stall.
+    /// Ends a range whose last chunk is queued, and keeps monitoring its client for a stall.
     private func leave(_ request: RequestID, _ outlet: Outlet) {
         end(request, nil)
         leaving.append(looked(at: outlet))
@@ -233,7 +237,8 @@ final class RangeStreams {
                     \(Self.maxMessageBytes))
                     """)
             cancelAtThread(
-                request, RequestFailure(error, detail: "read fewer keys at once with a limit"))
+                request,
+                RequestFailure(error, detail: "read fewer keys per request by setting a limit"))
             return
         }
         measured?(request, byteCount)
@@ -255,22 +260,22 @@ final class RangeStreams {
         switch error {
         case .compacted:
             """
-            a compaction overtook the range while its client was reading it; read it again, or in \
-            parts with a limit
+            the range's revision was compacted while the client was reading it; retry, or \
+            read it in pages with a limit
             """
         case .tooManyRequests:
             """
-            sorted ranges refer to \(RangeReaders.maxSortedKeys) keys already; try again later, or \
-            read in the order of keys
+            sorted ranges have reached their limit of \(RangeReaders.maxSortedKeys) keys; \
+            retry later, or read in key order
             """
         default: ""
         }
     }
 
-    // MARK: - All of them
+    // MARK: - Periodic sweep
 
-    /// A range counts until the last of it is at the socket. What the socket holds is its
-    /// connection's, and a busy connection always holds something.
+    /// Stops tracking streams whose bytes have all reached the socket. The socket's buffer is
+    /// tracked per connection, because a busy connection is never empty.
     private func forgetLeft() {
         leaving.removeAll { outlet in
             guard outlet.connection.unsentBytes(outlet.stream) == 0 else { return false }
@@ -287,7 +292,7 @@ final class RangeStreams {
         loop.scheduleTask(in: Self.sweepInterval) { guarded.value.sweep() }
     }
 
-    /// Ends what takes too long, and lets go of the newest view while all clients are slow.
+    /// Ends ranges that have timed out, and releases the newest view while all clients are slow.
     private func sweep() {
         isSweepScheduled = false
         let now = loop.now
@@ -314,18 +319,18 @@ final class RangeStreams {
 
     private func failure(of range: Open, _ now: NIODeadline) -> RequestFailure? {
         if now >= range.deadline { return RequestFailure(.deadlineExceeded) }
-        // While the thread reads, it is the client that waits.
+        // A client is not stalled while it waits for the thread.
         if !range.isReading, range.outlet.isStalled(now) {
             return RequestFailure(
                 .tooManyRequests,
-                detail: "the client has taken nothing of a large range for a minute")
+                detail: "the client stopped reading a large range for a minute")
         }
         if range.isSorted, now - range.startedAt > Self.sortedLimit {
             return RequestFailure(
                 .tooManyRequests,
                 detail: """
-                    the client took more than a minute for a large sorted range; read in the order \
-                    of keys
+                    the client took more than a minute to read a large sorted range; read in \
+                    key order
                     """)
         }
         return nil

@@ -2,19 +2,19 @@ import EtcdWire
 import HTTP2
 import Replica
 
-/// How a method is served; methods that aren't here answer UNIMPLEMENTED.
+/// The handler for an RPC method. Methods without a handler return UNIMPLEMENTED.
 enum ServedCall {
-    /// By the replica, one answer per request.
+    /// Served by the replica, with one response per request.
     case replica(ClientRequest.Kind)
-    /// At once, from what the member says of itself.
+    /// Served immediately from the member's local status.
     case local(LocalCall)
-    /// About users and roles.
+    /// Authentication, and the management of users and roles.
     case auth
-    /// By the rules for values, beside the loop.
+    /// Checked against the validation rules, off the event loop.
     case valueCheck
     case keepAlive
     case watch
-    /// By a `CoordinationCall`.
+    /// Locks and elections, served by a `CoordinationCall`.
     case coordination
     case healthWatch
     case snapshot
@@ -68,10 +68,10 @@ enum ServedCall {
 }
 
 extension GRPCStatus {
-    /// What a gRPC server says to who ends a request of one message before it.
+    /// gRPC's status for a unary request that the client ends without sending a message.
     static let withoutMessage = GRPCStatus(.internal, "unexpected EOF")
 
-    /// What a gRPC server says about a path it doesn't know.
+    /// Returns gRPC's status for an unknown path.
     static func unknownMethod(path: String) -> GRPCStatus {
         let parts = path.split(separator: "/").map(String.init)
         guard parts.count == 2 else {
@@ -85,7 +85,7 @@ extension GRPCStatus {
                 : "unknown service \(parts[0])")
     }
 
-    /// A method of the API that this version doesn't serve.
+    /// Returns the status for an API method that this release does not implement.
     static func unimplemented(_ method: RPCMethod) -> GRPCStatus {
         let name = method.path.split(separator: "/").last.map(String.init) ?? ""
         return GRPCStatus(.unimplemented, "method \(name) not implemented")

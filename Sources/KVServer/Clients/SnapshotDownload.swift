@@ -12,7 +12,7 @@ final class SnapshotDownloads {
 
     var hasWaiting: Bool { waiting.contains(where: \.isWanted) }
 
-    /// False if too many wait already.
+    /// Queues a download. Returns false if the queue is full.
     func add(_ download: SnapshotDownload) -> Bool {
         waiting.removeAll { !$0.isWanted }
         guard waiting.count < Self.maxWaiting else { return false }
@@ -30,11 +30,11 @@ final class SnapshotDownloads {
     }
 }
 
-/// Answers one Maintenance.Snapshot: the present state is written aside in the background, then its
-/// file is streamed, and the SHA-256 of it all behind.
+/// Serves one Maintenance.Snapshot request. It writes the current state to a temporary file in the
+/// background, then streams the file followed by its SHA-256.
 final class SnapshotDownload {
     private static let pieceBytes = 64 << 10
-    /// Unsent bytes above which the next piece waits.
+    /// The next chunk is delayed while this many bytes are unsent.
     private static let maxUnsentBytes = 1 << 20
 
     private let replica: ReplicaLoop
@@ -98,7 +98,7 @@ final class SnapshotDownload {
                 connection.flush()
                 return remove()
             }
-            // Looked at again a little later: the client reads at its own pace.
+            // Poll until the client has read enough.
             loop.scheduleTask(in: .milliseconds(5)) { guarded.value.sendPiece(offset: offset) }
             return
         }
@@ -132,7 +132,7 @@ final class SnapshotDownload {
         connection.flush()
     }
 
-    /// False when the client is gone.
+    /// Sends one chunk. Returns false if the stream is closed.
     private func send(_ blob: [UInt8], remaining: Int) -> Bool {
         var message = header.header()
         WireWriter.appendUInt64(2, UInt64(remaining), to: &message)

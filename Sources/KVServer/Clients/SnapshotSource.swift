@@ -1,8 +1,8 @@
 import DurableLog
 import Replica
 
-/// Where the bytes of a snapshot download come from: a temporary file, so that a slow client holds
-/// no view of the store, or the view itself if the disk is full.
+/// The source of a snapshot download: a temporary file, so that a slow client holds no view of the
+/// store, or the view itself if the disk is full.
 ///
 /// `@unchecked Sendable`: used on the snapshot thread only.
 final class SnapshotSource: @unchecked Sendable {
@@ -29,7 +29,7 @@ final class SnapshotSource: @unchecked Sendable {
         return (byteCount, true)
     }
 
-    /// Up to so many bytes. Each read begins where the previous one ended.
+    /// Reads up to `byteCount` bytes. Each read must begin where the previous one ended.
     func read(offset: Int, byteCount: Int, on disk: inout some Disk) throws(DiskError) -> [UInt8] {
         if encoded.isEmpty {
             guard let bytes = stream?.next() else {

@@ -2,8 +2,8 @@ import EtcdWire
 import RaftCore
 import Replica
 
-/// What the server keeps with each gRPC stream: its method, and a number that the method's way of
-/// serving gives a meaning.
+/// The state stored with each gRPC stream: its method, and a number whose meaning depends on the
+/// method's handler.
 struct StreamTag {
     let method: RPCMethod
     let number: UInt64
@@ -15,23 +15,24 @@ struct StreamTag {
 
     init(bits: UInt64) {
         guard let method = RPCMethod(rawValue: UInt8(truncatingIfNeeded: bits)) else {
-            preconditionFailure("a tag holds the method it was made from")
+            preconditionFailure("a stream tag must contain a valid method")
         }
         self.init(method, bits >> 8)
     }
 
-    /// The method in the low byte. Numbers are counted, or times; none reaches the bits cut off.
+    /// The packed tag, with the method in the low byte. The number is a counter or a timeout, so it
+    /// never needs the 8 bits that are shifted out.
     var bits: UInt64 { number << 8 | UInt64(method.rawValue) }
 }
 
-/// How far a unary call has come; the number of its stream's tag.
+/// The progress of a unary request, stored as the number in its stream's tag.
 enum UnaryStage {
-    /// Its message hasn't come; the client waits so long, or for ever.
+    /// The message has not arrived yet. The timeout is nil if the client set none.
     case begun(timeoutMicroseconds: Microseconds?)
-    /// The replica was called.
+    /// The request was submitted to the replica.
     case called(RequestID)
 
-    /// A timeout of this or more (two thousand years less a few) is none.
+    /// Timeouts of this many microseconds (about 570 years) or more are treated as no timeout.
     private static let noTimeout: UInt64 = 1 << 54
 
     init(_ number: UInt64) {

@@ -4,7 +4,7 @@ import KVCore
 import RaftCore
 import Replica
 
-/// gRPC calls with one message each way that the replica answers.
+/// Handles the unary requests that the replica serves.
 struct UnaryCalls {
     private let replica: ReplicaLoop
     private let ranges: RangeCalls
@@ -16,12 +16,12 @@ struct UnaryCalls {
         self.ranges = ranges
     }
 
-    /// A stream begins; returns its tag's number.
+    /// Returns the tag number for a new stream.
     func begin(_ head: RequestHead) -> UInt64 {
         UnaryStage.begun(timeoutMicroseconds: head.timeoutMicroseconds).number
     }
 
-    /// Hands the call's message to the replica. What a client sends behind it isn't looked at.
+    /// Submits the request's message to the replica. Further messages on the stream are ignored.
     func received(
         _ message: [UInt8], _ kind: ClientRequest.Kind, on stream: StreamID, _ tag: StreamTag,
         of session: ClientSession
@@ -31,7 +31,7 @@ struct UnaryCalls {
         guard case .begun(let timeout) = UnaryStage(tag.number) else { return }
         guard !session.account.isOverdrawn else { return session.refuse(stream, .overdrawn) }
         if case .member(let change) = kind, let invalid = change.invalidURL(in: message) {
-            let detail = "\"\(invalid)\" isn't of the form http://HOST:PORT or https://HOST:PORT"
+            let detail = "\"\(invalid)\" is not of the form http://HOST:PORT or https://HOST:PORT"
             return session.refuse(stream, RequestFailure(.invalidMemberURLs, detail: detail))
         }
         let call = UnaryCallTag(
@@ -44,15 +44,14 @@ struct UnaryCalls {
             stream, StreamTag(tag.method, UnaryStage.called(request).number).bits)
     }
 
-    /// The client has said all. A call is answered by its message; without one there is nothing to
-    /// answer.
+    /// Handles the client's half-close. The request fails if its message has not arrived.
     func ended(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
         guard case .begun = UnaryStage(tag.number) else { return }
         session.forget(stream)
         session.finish(stream, .withoutMessage)
     }
 
-    /// Nobody waits for the answer any more.
+    /// Cancels a request and records the outcome.
     func cancel(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
         let status = GRPCStatus(.canceled)
         guard case .called(let request) = UnaryStage(tag.number) else {
@@ -63,7 +62,7 @@ struct UnaryCalls {
         }
     }
 
-    /// The client has taken nearly all it was given of an answer.
+    /// Resumes a large response after the client has read nearly all buffered bytes.
     func drained(_ tag: StreamTag) {
         guard case .called(let request) = UnaryStage(tag.number) else { return }
         ranges.drained(request)
@@ -71,7 +70,7 @@ struct UnaryCalls {
 }
 
 extension MembershipChange.Kind {
-    /// A peer URL in a request that nobody could connect to.
+    /// Returns the first malformed peer URL in the request, if any.
     fileprivate func invalidURL(in message: [UInt8]) -> String? {
         switch try? MembershipChange(self, decoding: message[...]) {
         case .add(let urls, _), .update(_, let urls):
@@ -81,7 +80,7 @@ extension MembershipChange.Kind {
     }
 }
 
-/// Unary calls whose answer is a large range on its way.
+/// Tracks the unary requests whose response is a large range that is being streamed.
 final class RangeCalls {
     private let streams: RangeStreams
     private struct Call {
@@ -109,14 +108,15 @@ final class RangeCalls {
         calls[range.request] = Call(
             session: session, tag: call, past: past,
             committedRevision: range.range.committedRevision)
-        // For the chunk that is being read. This is also what limits the number of open ranges.
+        // Reserve memory for the chunk that is being read. This also limits the number of open
+        // ranges.
         session.account.reserve(RangeStreams.chunkBytes)
         streams.start(
             range.request, range.range, on: range.view, to: call.stream, of: session.connection,
             timeoutMicroseconds: range.timeoutMicroseconds)
     }
 
-    /// Gives a range up; nil if there is none.
+    /// Cancels a range. Returns nil if the request has no open range.
     func cancel(_ request: RequestID) -> (tag: UInt64, past: CallPast)? {
         guard let call = remove(request) else { return nil }
         streams.cancel(request)
@@ -131,7 +131,7 @@ final class RangeCalls {
         return call
     }
 
-    /// A range is given out as a whole, or failed.
+    /// Ends the request after its range was sent in full or failed.
     private func ended(_ request: RequestID, _ failure: RequestFailure?) {
         guard let call = remove(request) else { return }
         if let failure, let revision = call.committedRevision {
@@ -148,7 +148,7 @@ final class RangeCalls {
 }
 
 extension RequestHead {
-    /// How long the caller waits; nil if it didn't say.
+    /// The client's timeout; nil if it set none.
     var timeoutMicroseconds: Microseconds? {
         timeoutNanoseconds.map { Microseconds(max($0 / 1_000, 1)) }
     }

@@ -3,20 +3,21 @@ import HTTP2
 import KVCore
 import Replica
 
-/// A call of one message each way that isn't answered in a turn of the replica.
+/// A unary request that completes outside a turn of the replica, such as a login.
 struct WaitingCall {
-    /// What the number of a stream's tag says once the message has come: its client may say separately that it has
-    /// said all.
+    /// The tag number of a stream whose message has arrived. The client may half-close the stream
+    /// in a later frame.
     private static let hasMessage: UInt64 = 1
 
     private let call: UnaryCallTag
     let session: ClientSession
-    /// Who calls; nil for nobody.
+    /// The request's principal; nil if it is anonymous.
     let principal: Principal?
-    /// What logs may tell of the request.
+    /// The part of the request that may be logged.
     var shown: [UInt8] = []
 
-    /// Takes the call over when its message has come: nothing else is kept of the stream.
+    /// Takes over a request whose message has arrived, and discards the session's state for its
+    /// stream.
     init(_ stream: StreamID, _ method: RPCMethod, of session: ClientSession) {
         call = UnaryCallTag(stream, method, began: session.connection.lastReadNanoseconds)
         self.session = session
@@ -25,13 +26,13 @@ struct WaitingCall {
         session.connection.setTag(stream, StreamTag(method, Self.hasMessage).bits)
     }
 
-    /// The client has said all; without a message there is nothing to answer.
+    /// Handles the client's half-close. The request fails if its message has not arrived.
     static func ended(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
         if tag.number != hasMessage { session.finish(stream, .withoutMessage) }
     }
 
-    /// Charges work that waits for a thread, which is cancelled if the client leaves. The caller must
-    /// call `end` afterwards.
+    /// Charges the account for a job that waits for a worker thread. The job is cancelled if the
+    /// client disconnects. The caller must call `end` afterwards.
     func beginJob(byteCount: Int) -> (cancellation: Cancellation, end: () -> Void) {
         let cancellation: Cancellation = Cancellation()
         if session.connection.tag(of: call.stream) == nil { cancellation.cancel() }
@@ -48,7 +49,7 @@ struct WaitingCall {
     }
 
     func answer(_ result: Result<[UInt8], RequestFailure>) {
-        // A client that has given up was counted then.
+        // A cancelled request was already recorded at its cancellation.
         guard session.connection.tag(of: call.stream) != nil else { return }
         let past = CallPast(request: shown, principal: principal)
         switch result {

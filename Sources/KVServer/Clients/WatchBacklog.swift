@@ -1,9 +1,9 @@
 import HTTP2
 import KVCore
 
-/// A watch stream's large message that is sent in steps, and the messages that wait behind it.
+/// A watch stream's large message, which is sent in steps, and the messages queued after it.
 struct WatchBacklog {
-    /// The rest of the current message, the next piece last.
+    /// The remaining pieces of the current message, in reverse order.
     private var pieces: [[UInt8]] = []
     /// The pieces that a transcoding connection must measure before the message begins.
     private var unmeasured: [[UInt8]] = []
@@ -11,7 +11,7 @@ struct WatchBacklog {
     private var byteCount: Int?
     private var waiting: ArraySlice<WatchMessage> = []
 
-    /// The bytes that the connection has not been given yet.
+    /// The number of bytes not yet passed to the connection.
     private(set) var heldBytes: Int = 0
 
     var isEmpty: Bool { pieces.isEmpty && waiting.isEmpty }
@@ -21,7 +21,7 @@ struct WatchBacklog {
         heldBytes += message.byteCount
     }
 
-    /// Gives the connection about `byteLimit` bytes.
+    /// Passes about `byteLimit` bytes to the connection.
     mutating func send(
         _ byteLimit: Int, on stream: StreamID, of connection: any ClientConnection
     ) {
@@ -54,7 +54,7 @@ struct WatchBacklog {
 
     private mutating func takeOldest() -> WatchMessage? {
         let message: WatchMessage? = waiting.popFirst()
-        // A slice keeps the elements that were removed from its front.
+        // A slice retains the elements removed from its front, so copy it from time to time.
         if waiting.startIndex >= waiting.count { waiting = Array(waiting)[...] }
         return message
     }

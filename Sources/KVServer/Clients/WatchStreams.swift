@@ -4,10 +4,10 @@ import KVCore
 import NIOCore
 import Replica
 
-/// A client's watch stream. It lives until the client cancels it or leaves: one that has finished
-/// sending goes on listening.
+/// A client's watch stream. It stays open after a half-close, until the client cancels it or
+/// disconnects.
 final class WatchStream: ReplicaWatcher {
-    /// Unsent bytes at which a stream is held back; its client catches up from history.
+    /// The stream pauses above this many unsent bytes, and later catches up from the history.
     private static let maxUnsentBytes = 1 << 20
     private static let stepBytes: Int = 256 << 10
     private static let stepInterval: TimeAmount = .microseconds(100)
@@ -16,13 +16,13 @@ final class WatchStream: ReplicaWatcher {
     private let session: ClientSession
     private let replica: ReplicaLoop
     private let outbox: ClientOutbox
-    /// Unsent bytes at which it is held back already while the memory budget is under pressure.
+    /// The lower pause threshold that applies while the memory budget is under pressure.
     private let drainedBytes: Int
-    /// Set once, right after it is made.
+    /// The stream's ID in the replica. It is set once, during initialization.
     private(set) var id: WatchStreamID = 0
     private var isPaused = false
     private var backlog: WatchBacklog = WatchBacklog()
-    /// What the memory budget has been charged for the backlog.
+    /// The bytes charged to the memory budget for the backlog.
     private var reservedBytes: Int = 0
     private var hasEnded: Bool = false
     private var step: Scheduled<Void>?
@@ -39,18 +39,18 @@ final class WatchStream: ReplicaWatcher {
         id = replica.openWatch(for: self)
     }
 
-    /// Takes a message of the client's.
+    /// Submits a client's watch request to the replica.
     func received(_ message: [UInt8]) {
         replica.submit(.watch(id, message, session.principal(on: stream)))
     }
 
-    /// Takes a message for the client; one that doesn't read makes the stream pause.
+    /// Sends a message to the client, and pauses the stream if the client falls behind.
     func watched(_ message: WatchMessage) {
         session.traffic.sentBytes &+= UInt64(message.byteCount)
         if message.rest.isEmpty, backlog.isEmpty {
             session.connection.sendMessage(stream, message.head)
             outbox.add(session)
-            // A stream that has more to send than `drainedBytes` is sure to be told as drained.
+            // A stream with more than `drainedBytes` unsent always gets a `drained` call later.
             let limit: Int = session.account.isUnderPressure ? drainedBytes : Self.maxUnsentBytes
             guard session.connection.unsentBytes(stream) > limit else { return }
         } else {
@@ -63,7 +63,7 @@ final class WatchStream: ReplicaWatcher {
         replica.submit(.watchPaused(id))
     }
 
-    /// The client has taken nearly all it was given.
+    /// Resumes the stream after the client has read nearly all buffered bytes.
     func drained() {
         guard backlog.isEmpty else { return scheduleStep() }
         guard isPaused else { return }
@@ -71,7 +71,8 @@ final class WatchStream: ReplicaWatcher {
         replica.submit(.watchResumed(id))
     }
 
-    /// A timer rather than a task, so that the loop serves its sockets between the steps.
+    /// Schedules the next backlog step. It uses a timer, so that the loop polls its sockets between
+    /// steps.
     private func scheduleStep() {
         guard step == nil else { return }
         step = replica.loop.assumeIsolated().scheduleTask(in: Self.stepInterval) { [self] in
@@ -89,8 +90,9 @@ final class WatchStream: ReplicaWatcher {
 
     private var hasDrained: Bool { session.connection.unsentBytes(stream) <= drainedBytes }
 
-    /// The stream is about to end, and a gRPC status cannot be sent within a message. Converting the
-    /// rest for a JSON client would hold the loop, so its connection is closed in that case.
+    /// Sends the rest of the backlog before the stream ends, because a gRPC status cannot be sent
+    /// within a message. Converting the rest for a JSON client would block the loop, so that
+    /// connection is closed instead.
     func endBacklog() {
         hasEnded = true
         reserveBacklog()
@@ -111,7 +113,7 @@ final class WatchStream: ReplicaWatcher {
         session.refuse(stream, RequestFailure(error))
     }
 
-    /// Ends it from this side.
+    /// Closes the watch and fails the stream.
     func fail(_ failure: RequestFailure) {
         replica.closeWatch(id)
         watchFailed(failure.error)

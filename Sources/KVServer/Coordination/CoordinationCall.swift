@@ -4,8 +4,9 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// A call of `v3lockpb.Lock` or `v3electionpb.Election`. These services are made of the store's own
-/// operations: a lock is a key that lives with a lease, and the first of several has it.
+/// A request to `v3lockpb.Lock` or `v3electionpb.Election`. Both services are built on ordinary
+/// store operations: each waiter writes a key attached to a lease, and the oldest key holds the
+/// lock.
 final class CoordinationCall {
     private let method: RPCMethod
     private let stream: StreamID
@@ -33,9 +34,9 @@ final class CoordinationCall {
         timeoutMicroseconds = head.timeoutMicroseconds
     }
 
-    // MARK: - The request
+    // MARK: - Request
 
-    /// Takes the call's message. What a client sends behind it isn't looked at.
+    /// Starts the request. Further messages on the stream are ignored.
     func received(_ message: [UInt8]) {
         guard !hasBegun else { return }
         hasBegun = true
@@ -53,7 +54,7 @@ final class CoordinationCall {
         }
     }
 
-    /// The client has said all; without a message there is nothing to answer.
+    /// Handles the client's half-close. The request fails if its message has not arrived.
     func ended() {
         if !hasBegun { end(.withoutMessage) }
     }
@@ -69,11 +70,11 @@ final class CoordinationCall {
             observer?.look()
         case .proclaim: speak(try LeadershipRequest(decoding: message))
         case .resign: resign(try LeadershipRequest(decoding: message))
-        default: preconditionFailure("\(method) is no method of these services")
+        default: preconditionFailure("\(method) is not a lock or election method")
         }
     }
 
-    // MARK: - Locks, and candidates
+    // MARK: - Locks and campaigns
 
     private func enter(_ request: QueueRequest) {
         let queue = WaitingQueue(name: request.name)
@@ -89,7 +90,7 @@ final class CoordinationCall {
     }
 
     private func entered(_ request: QueueRequest, _ outcome: TxnAnswer) {
-        guard let place else { preconditionFailure("who waits has a place") }
+        guard let place else { preconditionFailure("a waiting request must have a waiter") }
         self.place = nil
         answer(outcome) { message in
             if method == .lock { return WireWriter.appendBytes(2, place.key[...], to: &message) }
@@ -125,7 +126,7 @@ final class CoordinationCall {
         }
     }
 
-    /// Succeeds for one that doesn't lead any more, as in etcd.
+    /// Gives up leadership. As in etcd, this succeeds even if the client is no longer the leader.
     private func resign(_ request: LeadershipRequest) {
         guard let leader = request.leader else { return fail(.missingLeader) }
         var deletion = DeleteRangeRequest()
@@ -150,7 +151,7 @@ final class CoordinationCall {
             session.connection.sendMessage(stream, message)
             session.account.measure()
             outbox.add(session)
-            // It hears of the present leader when it has read of the former ones.
+            // Pause for a slow client. It receives the current leader once it has caught up.
             if session.connection.unsentBytes(stream) > LeaderObserver.maxUnsentBytes {
                 observer?.pause()
             }
@@ -158,10 +159,10 @@ final class CoordinationCall {
         }
     }
 
-    /// The client has taken nearly all it was given.
+    /// Resumes the observer after the client has read nearly all buffered bytes.
     func drained() { observer?.resume() }
 
-    // MARK: - The end
+    // MARK: - Completion
 
     private func take(
         _ result: Result<TxnAnswer, RequestFailure>,
@@ -176,7 +177,7 @@ final class CoordinationCall {
         }
     }
 
-    /// Answers with the store's header and what `append` adds.
+    /// Responds with the transaction's header and the fields that `append` adds.
     private func answer(_ outcome: TxnAnswer, _ append: (inout [UInt8]) -> Void) {
         guard close() else { return }
         var message: [UInt8] = []
@@ -187,7 +188,7 @@ final class CoordinationCall {
         outbox.add(session)
     }
 
-    /// Ends it with an error.
+    /// Ends the request with an error.
     func fail(_ failure: RequestFailure) {
         guard close() else { return }
         session.refuse(stream, failure)
@@ -199,10 +200,10 @@ final class CoordinationCall {
         outbox.add(session)
     }
 
-    /// Nobody waits for the answer any more.
+    /// Stops the request without a response, because the client no longer waits for one.
     func cancel() { _ = close() }
 
-    /// False if the call was over already.
+    /// Releases the request's resources. Returns false if it had already ended.
     private func close() -> Bool {
         guard !isOver else { return false }
         isOver = true
@@ -229,7 +230,7 @@ extension RequestFailure {
     fileprivate static let notElected = unknown("election: not leader")
     fileprivate static let missingLeader = unknown("\"leader\" field must be provided")
 
-    /// As etcd's own errors in Go reach its clients.
+    /// Returns a failure with code UNKNOWN, which is how etcd's plain Go errors reach its clients.
     private static func unknown(_ text: String) -> RequestFailure {
         RequestFailure(EtcdError(code: .unknown, message: text))
     }

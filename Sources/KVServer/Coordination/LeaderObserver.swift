@@ -2,11 +2,11 @@ import EtcdWire
 import NIOCore
 import Replica
 
-/// Follows who leads, and what the leader says of itself.
+/// Observes the leader of an election and its proclaimed value.
 final class LeaderObserver {
-    /// Unsent bytes at which it pauses.
+    /// The observer pauses above this many unsent bytes.
     static let maxUnsentBytes = 1 << 20
-    /// After a failure that passes.
+    /// The delay before retrying after a transient failure.
     private static let pause = TimeAmount.seconds(1)
 
     private let queue: WaitingQueue
@@ -14,10 +14,11 @@ final class LeaderObserver {
     private let tell: (Result<[UInt8], RequestFailure>) -> Void
     private var notice: ChangeNotice?
     private var isPaused = false
-    /// What was told last.
+    /// The mod revision of the leader key that was last reported.
     private var toldRevision: Int64 = 0
 
-    /// `tell` gets `v3electionpb.LeaderResponse` messages, or why there are no more.
+    /// Creates an observer whose callback receives each `v3electionpb.LeaderResponse`, or the
+    /// failure that ends the stream.
     init(
         of queue: WaitingQueue, _ store: StoreAccess,
         tell: @escaping (Result<[UInt8], RequestFailure>) -> Void

@@ -2,30 +2,34 @@ import EtcdWire
 import NIOCore
 import Replica
 
-/// A caller's place in a queue, from the moment it is asked for until it is at the front, or given up.
+/// A client that waits for a lock or for leadership, from its request until it reaches the front of
+/// the queue or cancels.
 final class QueuePlace {
-    /// Callers without a lease get one that nobody renews, as in etcd.
+    /// The TTL of the lease granted to a client that supplies none. As in etcd, that lease is never
+    /// renewed.
     private static let ownLeaseSeconds: Int64 = 60
-    /// After a failure that passes.
+    /// The delay before retrying after a transient failure.
     private static let pause = TimeAmount.seconds(1)
 
     private let queue: WaitingQueue
     private let value: ArraySlice<UInt8>
     private let store: StoreAccess
     private let done: (Result<TxnAnswer, RequestFailure>) -> Void
-    /// The lease that the place lives with; 0 until there is one.
+    /// The lease that the key is attached to; 0 until one is granted.
     private(set) var lease: Int64
     private let hasOwnLease: Bool
     private(set) var key: [UInt8] = []
-    /// Who has the smallest is at the front; 0 until the place is taken.
+    /// The waiter with the lowest create revision holds the lock. 0 until the key is written.
     private(set) var createRevision: Int64 = 0
-    /// When this call last wrote the key. If it is younger, the client has called again with the same lease,
-    /// on another member perhaps, and the place is that call's.
+    /// The revision at which this request last wrote the key. A higher mod revision means that the
+    /// client has retried with the same lease, possibly on another member, and that the retry now
+    /// owns the key.
     private var writtenRevision: Int64 = 0
     private var notice: ChangeNotice?
     private var isGivenUp = false
 
-    /// `done` gets what the store said when the place was at the front, or why it can't be.
+    /// Creates a waiter. `done` receives the transaction that found it at the front, or the
+    /// failure.
     init(
         in queue: WaitingQueue, lease: Int64, value: ArraySlice<UInt8>, _ store: StoreAccess,
         done: @escaping (Result<TxnAnswer, RequestFailure>) -> Void
@@ -50,15 +54,15 @@ final class QueuePlace {
         }
     }
 
-    /// Nobody waits any more: others needn't wait for this place.
+    /// Stops waiting and leaves the queue, so that later waiters are not blocked.
     func giveUp() {
         isGivenUp = true
         notice?.cancel()
         if lease != 0 { leave() }
     }
 
-    /// Writes the key. A client that calls again, because its member went away, keeps the place that it had:
-    /// the create revision stays.
+    /// Writes the key. A client that retries after losing its member keeps its position, because
+    /// the create revision does not change.
     private func join() {
         key = queue.key(of: lease)
         var put = PutRequest()
@@ -90,8 +94,8 @@ final class QueuePlace {
         }
     }
 
-    /// Finds out who stands before this place, and waits until that key is gone: only one caller wakes up for
-    /// each that leaves.
+    /// Finds the preceding waiter and waits until its key is deleted. Each deletion therefore wakes
+    /// only one waiter.
     private func look() {
         guard !isGivenUp else { return }
         let operations: [RequestOperation] = [
@@ -102,7 +106,7 @@ final class QueuePlace {
             guard !isGivenUp else { return }
             switch result {
             case .success(let outcome):
-                // Its lease may have ended, which the store will say, or somebody has sent it to the end.
+                // The key was deleted or recreated. Rejoin, which fails if the lease has expired.
                 guard outcome.keyValues[0].first?.numbers.createRevision == createRevision else {
                     return join()
                 }
@@ -115,7 +119,7 @@ final class QueuePlace {
                 notice = store.notice(keys, after: outcome.revision) { [self] in
                     if let failure = $0 { fail(failure) } else { look() }
                 }
-            // The place outlasts an election, and so does the wait.
+            // The key survives a Raft election, so keep waiting.
             case .failure(let failure) where failure.error.code == .unavailable:
                 store.replica.loop.after(Self.pause, look)
             case .failure(let failure): fail(failure)
@@ -129,7 +133,7 @@ final class QueuePlace {
         if hasOwnLease, lease != 0 { store.revokeLease(lease) }
     }
 
-    /// Takes the key away, unless it belongs to a later call.
+    /// Deletes the key, unless a later request owns it.
     private func leave() {
         if hasOwnLease { return store.revokeLease(lease) }
         guard writtenRevision != 0 else { return }
@@ -140,7 +144,7 @@ final class QueuePlace {
         var deletion = DeleteRangeRequest()
         deletion.key = key[...]
         store.transact(if: [condition], [.deleteRange(deletion)]) { [self] result in
-            // The lease may live for long yet: a key that stays would hold everybody up.
+            // Retry, because a key left on a long-lived lease would block all waiters.
             if case .failure(let failure) = result, failure.error.code == .unavailable {
                 store.replica.loop.after(Self.pause, leave)
             }
@@ -149,7 +153,7 @@ final class QueuePlace {
 }
 
 extension EventLoop {
-    /// Calls back on this loop, where the caller is as well.
+    /// Runs a closure on this loop after a delay. The caller must be on this loop.
     func after(_ time: TimeAmount, _ act: @escaping () -> Void) {
         let guarded = NIOLoopBound(act, eventLoop: self)
         scheduleTask(in: time) { guarded.value() }

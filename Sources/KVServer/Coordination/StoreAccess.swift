@@ -3,19 +3,19 @@ import KVCore
 import RaftCore
 import Replica
 
-/// The store, for calls that are made of several of its own. They go through the same checks as if
-/// the client had made them.
+/// Runs store operations on behalf of a lock or election request. They pass the same checks as the
+/// client's own requests.
 struct StoreAccess {
     let replica: ReplicaLoop
-    /// Who makes the client's call.
+    /// The principal of the client's request.
     let principal: Principal?
-    /// Where from, as entries say it.
+    /// The client's address, encoded for log entries.
     let origin: [UInt8]
     let account: ClientAccount
 
     typealias Taker<Value> = (Result<Value, RequestFailure>) -> Void
 
-    /// Carries out operations in one step, if the conditions hold.
+    /// Runs the operations atomically if all conditions hold.
     func transact(
         if conditions: [Compare] = [], _ operations: [RequestOperation],
         _ take: @escaping Taker<TxnAnswer>
@@ -32,7 +32,7 @@ struct StoreAccess {
         }
     }
 
-    /// Grants a lease, and returns its id.
+    /// Grants a lease and passes its ID to the callback.
     func grantLease(seconds: Int64, _ take: @escaping Taker<Int64>) {
         var request = LeaseGrantRequest()
         request.ttl = seconds
@@ -50,7 +50,8 @@ struct StoreAccess {
         }
     }
 
-    /// Ends a lease that nobody else knows; one that can't be ended now ends by itself.
+    /// Revokes a lease that the member granted internally. Failures are ignored, because the lease
+    /// expires anyway.
     func revokeLease(_ id: Int64) {
         var request = LeaseRevokeRequest()
         request.id = id
@@ -70,7 +71,7 @@ struct StoreAccess {
                 do throws(WireError) {
                     take(.success(try read(answer)))
                 } catch {
-                    preconditionFailure("the store's own answer can't be read: \(error)")
+                    preconditionFailure("cannot decode the store's own response: \(error)")
                 }
             case .failure(let failure): take(.failure(failure))
             }
@@ -78,8 +79,8 @@ struct StoreAccess {
         replica.call(kind, message, by: principal, account: account, from: origin, for: callback)
     }
 
-    /// Hears once that something has changed after a revision in any of these ranges; `tell` gets why it
-    /// can't be heard.
+    /// Calls back once when any of the ranges changes after `revision`, or with the failure if they
+    /// cannot be watched.
     func notice(
         _ ranges: [WatchCreateRequest], after revision: Int64,
         tell: @escaping (RequestFailure?) -> Void
@@ -88,7 +89,7 @@ struct StoreAccess {
     }
 }
 
-/// Hears once that a key has changed, and lets go of it.
+/// A watch that calls back at the first change and then closes.
 final class ChangeNotice: ReplicaWatcher {
     private let replica: ReplicaLoop
     private var tell: (RequestFailure?) -> Void
@@ -110,14 +111,14 @@ final class ChangeNotice: ReplicaWatcher {
         }
     }
 
-    /// Stops waiting.
+    /// Closes the watch without calling back.
     func cancel() {
         tell = { _ in }
         replica.closeWatch(id)
     }
 
     func watched(_ message: WatchMessage) {
-        // A watch that was refused or cut short has to be looked after as well.
+        // A rejected or cancelled watch also fires, so that the caller checks again.
         guard WatchResponse.isNews(message.head) else { return }
         finish(nil)
     }

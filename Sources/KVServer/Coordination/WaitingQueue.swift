@@ -1,8 +1,8 @@
 import EtcdWire
 
-/// The keys of those who want a lock, or to lead: `NAME/LEASE`, the lease in hexadecimal. The key that was
-/// created first is at the front. Programs that keep the queue themselves, as etcd's Go client does, stand
-/// in the same one.
+/// The queue of a lock or election. Its keys have the form `NAME/LEASE`, with the lease in
+/// hexadecimal, and the oldest key is at the front. Clients that implement locks themselves, like
+/// etcd's Go client, share the same queue.
 struct WaitingQueue {
     let name: ArraySlice<UInt8>
 
@@ -16,8 +16,9 @@ struct WaitingQueue {
     private var start: ArraySlice<UInt8> { name + [Self.separator] }
     private var end: ArraySlice<UInt8> { name + [Self.separator + 1] }
 
-    /// Comparisons that always hold, but are denied if the caller cannot see the whole queue. A range
-    /// omits staged values that the caller may not read, so two callers could both be at the front.
+    /// Comparisons that always hold, but are denied if the caller cannot see the whole queue. A
+    /// range omits staged values that the caller may not read, so two callers could both be at the
+    /// front.
     var visibilityChecks: [Compare] {
         guard start.starts(with: ReservedKeys.start) else { return [] }
         var check: Compare = Compare()
@@ -26,10 +27,10 @@ struct WaitingQueue {
         return [check]
     }
 
-    /// Reads who is at the front.
+    /// A range request for the key at the front.
     var front: RangeRequest { edge(.ascend) }
 
-    /// Reads who stands right before a place that was taken at a revision.
+    /// Returns a range request for the last key created before `revision`.
     func predecessor(ofPlaceAt revision: Int64) -> RangeRequest {
         var request = edge(.descend)
         request.maxCreateRevision = revision - 1
@@ -47,7 +48,7 @@ struct WaitingQueue {
         return request
     }
 
-    /// Hears of everybody who joins, and of what they say of themselves.
+    /// A watch for new waiters and for changes of their values.
     var arrivals: WatchCreateRequest {
         var request = WatchCreateRequest()
         request.key = start
@@ -58,7 +59,7 @@ struct WaitingQueue {
 }
 
 extension WatchCreateRequest {
-    /// Hears of one key.
+    /// Creates a watch on a single key.
     init(key: ArraySlice<UInt8>, filters: WatchFilters = []) {
         self.init()
         self.key = key
@@ -67,7 +68,7 @@ extension WatchCreateRequest {
 }
 
 extension RangeRequest {
-    /// Reads one key.
+    /// Creates a request for a single key.
     init(key: ArraySlice<UInt8>) {
         self.init()
         self.key = key

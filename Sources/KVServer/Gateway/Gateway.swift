@@ -4,24 +4,24 @@ import HTTP2
 import JSONCoding
 import NIOHTTP1
 
-/// The API as JSON over HTTP/1.1, for programs without gRPC (`EtcdJSON` has the format).
+/// Serves the API as JSON over HTTP/1.1, for clients without gRPC. `EtcdJSON` defines the format.
 ///
-/// Each request becomes a call of `EtcdService`, as if it had come over gRPC: a `GatewayCall` takes
-/// its answers and writes them as JSON.
+/// Each request goes to `EtcdService` as if it had arrived over gRPC, and a `GatewayCall` converts
+/// the responses to JSON.
 final class Gateway {
-    /// `/v3beta/` is what etcd 3.3 had, and later versions still take.
+    /// `/v3beta/` is etcd 3.3's prefix, which later versions still accept.
     private static let prefixes = ["/v3/", "/v3beta/"]
-    /// Messages in one request of a method that takes more than one.
+    /// The maximum number of messages in one request to a client-streaming method.
     static let maxMessages = 1_000
 
     private let service: EtcdService
     private let drainedBytes: Int
     private let maxBodyBytes: Int
-    /// Set when the member stops: it takes no more calls then.
+    /// Set during shutdown, to reject new requests.
     var isStopping = false
 
-    /// - Parameter maxMessageBytes: the largest message over gRPC. As JSON it may take twice as much:
-    ///   base64 makes four bytes of three, and names and spaces come on top.
+    /// - Parameter maxMessageBytes: The maximum gRPC message size. A JSON body may be twice as
+    ///   large, because base64 adds a third, and field names and whitespace add more.
     init(service: EtcdService, maxMessageBytes: Int, drainedBytes: Int) {
         self.service = service
         self.drainedBytes = drainedBytes
@@ -32,7 +32,7 @@ final class Gateway {
         for method in RPCMethod.allCases {
             let paths = [method.gatewayPath, method.formerGatewayPath].compactMap(\.self)
             for path in Self.prefixes.flatMap({ prefix in paths.map { prefix + $0 } }) {
-                // A stream's client may ask for a WebSocket, which begins with a GET.
+                // Streaming methods also accept a WebSocket, whose handshake is a GET.
                 let methods: [HTTPMethod] = method.isServerStreaming ? [.POST, .GET] : [.POST]
                 router.on(path, methods, maxBodyBytes: maxBodyBytes) {
                     [unowned self] request, exchange in
@@ -48,12 +48,12 @@ final class Gateway {
         }
     }
 
-    /// What the method takes, and a call of it that is answered there.
+    /// Returns the method's request type and a new `GatewayCall` that responds through `outlet`.
     private func call(
         _ method: RPCMethod, _ outlet: any GatewayOutlet
     ) -> (request: MessageName, call: GatewayCall) {
         guard let names = method.messageNames else {
-            preconditionFailure("the gateway has methods of the .proto files alone")
+            preconditionFailure("the gateway serves only methods from the .proto files")
         }
         let call = GatewayCall(
             method, answering: names.response, outlet, service: service, drainedBytes: drainedBytes)
@@ -67,7 +67,8 @@ final class Gateway {
                 inJSON: request.body, maxCount: method.isClientStreaming ? Self.maxMessages : 1)
             if messages.isEmpty {
                 guard !method.isClientStreaming else {
-                    throw JSONReader.Fault("the body is empty, and nothing can follow it")
+                    throw JSONReader.Fault(
+                        "the body is empty; a streaming request needs at least one message")
                 }
                 messages = [[]]
             }
@@ -81,7 +82,8 @@ final class Gateway {
         }
     }
 
-    /// Goes on with a stream as a WebSocket, on which messages come and go until one side ends it.
+    /// Upgrades the connection to a WebSocket, which carries the stream until either side closes
+    /// it.
     private func openSocket(_ method: RPCMethod, _ request: HTTPRequest, _ exchange: HTTPExchange) {
         let handshake: WebSocketHandshake
         do throws(WebSocketHandshake.Refusal) {
@@ -109,8 +111,9 @@ final class Gateway {
         exchange.upgrade(handshake.answer, to: socket.handlers(maxMessageBytes: maxBodyBytes))
     }
 
-    /// Headers that etcd's gateway hands on: the token, the deadline, and what says that it is metadata.
-    /// The caller's trace as well, which etcd's drops.
+    /// Returns the headers that become gRPC metadata. As in etcd's gateway, these are the token,
+    /// the timeout and the `grpc-metadata-` headers. `traceparent` is forwarded too, although etcd
+    /// drops it.
     private static func metadata(of headers: HTTPHeaders) -> [(name: String, value: String)] {
         let prefix = "grpc-metadata-"
         return headers.compactMap { header in

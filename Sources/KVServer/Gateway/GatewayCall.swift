@@ -4,19 +4,19 @@ import HTTP2
 import NIOCore
 import NIOHTTP1
 
-/// One call that came as JSON. To `EtcdService` it is a connection with a single stream.
+/// One JSON gateway request. `EtcdService` sees it as a connection with a single stream.
 ///
-/// It lives as long as the call: the outlet and the service hold it, and both let go when the answer
-/// is complete or the client has left.
+/// The outlet and the service retain it until the response is complete or the client disconnects.
 final class GatewayCall: ClientConnection {
     private static let stream = StreamID(1)
 
     private enum State: Equatable {
-        /// Nothing was answered yet.
+        /// No part of the response has been sent.
         case unanswered
-        /// A unary response is on its way, piece by piece.
+        /// A unary response is being sent in pieces.
         case inMessage
-        /// So is a message of a stream, which lacks this many bytes of protobuf.
+        /// A stream message is being sent in pieces, and `missingBytes` of its protobuf are still
+        /// to come.
         case inResult(missingBytes: Int)
         /// Messages of a stream were sent, and more may follow.
         case streaming
@@ -30,15 +30,16 @@ final class GatewayCall: ClientConnection {
     private let drainedBytes: Int
     private var state = State.unanswered
     private var pieces: MessageInPieces
-    /// The size so far of the JSON of a stream's message that is being measured.
+    /// The JSON size so far of the stream message that is being measured.
     private var measuredBytes: Int = 0
     private var tag: UInt64 = 0
-    /// Whether more waits than `drainedBytes`, and the service will be told when it doesn't.
+    /// Whether the backlog exceeds `drainedBytes`, so that the service must be notified when it
+    /// drains.
     private var awaitsDrain = false
     var attachment: AnyObject?
     var certificateName: String? { outlet.certificateName }
     private(set) var lastReadNanoseconds: UInt64 = 0
-    /// Nothing here is gRPC's.
+    /// Gateway traffic does not count as gRPC traffic.
     let receivedBytes: UInt64 = 0
     let sentBytes: UInt64 = 0
 
@@ -54,9 +55,10 @@ final class GatewayCall: ClientConnection {
         pieces = MessageInPieces(response)
     }
 
-    // MARK: - The request
+    // MARK: - Request
 
-    /// Announces the call to the service; false if it was answered already.
+    /// Starts the request in the service. Returns false if it has already ended, for example by a
+    /// rejection.
     func open(metadata: [(name: String, value: String)]) -> Bool {
         let head: RequestHead
         switch RequestVerdict.forwarded(method, metadata: metadata) {
@@ -65,7 +67,7 @@ final class GatewayCall: ClientConnection {
             refuse(status)
             return false
         case .malformed, .trailers:
-            refuse(GRPCStatus(.invalidArgument, "a header can't be metadata of a call"))
+            refuse(GRPCStatus(.invalidArgument, "a header is not valid gRPC metadata"))
             return false
         }
         outlet.isPatient = method == .watch || method == .observe
@@ -76,7 +78,7 @@ final class GatewayCall: ClientConnection {
         return isOpen
     }
 
-    /// Hands the client's next message to the service.
+    /// Passes the client's next message to the service.
     func receive(_ message: [UInt8], isLast: Bool) {
         guard isOpen else { return }
         lastReadNanoseconds = NIODeadline.now().uptimeNanoseconds
@@ -89,14 +91,14 @@ final class GatewayCall: ClientConnection {
         end()
     }
 
-    /// Ends the call from this side, because what its client said can't be understood.
+    /// Cancels the request and responds with an error, after malformed input from the client.
     func giveUp(_ status: GRPCStatus) {
         guard isOpen else { return }
         service.streamCancelled(Self.stream, tag: tag, on: self)
         finish(Self.stream, status, trailers: [])
     }
 
-    /// The call is over: nobody holds it any more.
+    /// Ends the request and drops the references to it.
     private func end() {
         state = .over
         outlet.clientLeft = {}
@@ -105,9 +107,9 @@ final class GatewayCall: ClientConnection {
         attachment = nil
     }
 
-    // MARK: - The answer
+    // MARK: - Response
 
-    /// Answers that the call failed.
+    /// Responds with an error.
     func refuse(_ status: GRPCStatus, detail: String = "") {
         let error = GatewayError(status, detail: detail)
         var body: [UInt8] = []
@@ -143,7 +145,8 @@ final class GatewayCall: ClientConnection {
         return true
     }
 
-    /// Many clients take a chunk for a document, others a line: each result is both.
+    /// Some clients parse one document per chunk and others one per line, so each result is both a
+    /// chunk and a line.
     private static let resultStart: [UInt8] = Array("{\"result\":".utf8)
     private static let resultEnd: [UInt8] = Array("}\n".utf8)
 
@@ -211,7 +214,7 @@ final class GatewayCall: ClientConnection {
         case .unanswered: refuse(status, detail: detail)
         case .inMessage:
             var text: [UInt8] = []
-            // A cut message can't be followed by an error.
+            // An error cannot follow a partial message.
             guard status.code == .ok, (try? pieces.end(to: &text)) != nil else {
                 return reset(stream)
             }
@@ -234,12 +237,13 @@ final class GatewayCall: ClientConnection {
         if isOpen { end() }
     }
 
-    /// Our own answers have a JSON; one that hasn't is a fault of this program.
+    /// Returns the status for a response that cannot be converted to JSON, which indicates a server
+    /// bug.
     private static func untranslatable(_ error: WireError) -> GRPCStatus {
-        GRPCStatus(.internal, "the answer can't be written as JSON: \(error)")
+        GRPCStatus(.internal, "cannot encode the response as JSON: \(error)")
     }
 
-    // MARK: - The connection
+    // MARK: - Connection
 
     private func send(_ bytes: [UInt8], as part: ChunkPart = .whole) {
         outlet.send(bytes, as: part)
@@ -268,7 +272,7 @@ final class GatewayCall: ClientConnection {
     func tag(of stream: StreamID) -> UInt64? { isOpen ? tag : nil }
     func setTag(_ stream: StreamID, _ tag: UInt64) { self.tag = tag }
 
-    /// There is one stream, and no other can begin.
+    /// Does nothing, because no further stream can begin on this connection.
     func shutDownGracefully() {}
     func close() { outlet.abort() }
 }

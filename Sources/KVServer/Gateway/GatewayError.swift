@@ -3,20 +3,20 @@ import HTTP2
 import JSONCoding
 import NIOHTTP1
 
-/// A failed call as the gateway tells it. etcd's versions differ in the members, and clients look for
-/// those of the one they were written for: all are there.
+/// The gateway's JSON form of an error. It has the properties of all etcd versions, because each
+/// client expects those of the version that it was written for.
 struct GatewayError {
     let status: GRPCStatus
-    /// Cause and remedy, where there is more to say than etcd's text.
+    /// The cause and remedy, if they add to etcd's text.
     let detail: String
     let httpStatus: HTTPResponseStatus
 
-    /// An error with the HTTP status that goes with its code, or with another one.
+    /// Creates an error. `httpStatus` defaults to the usual mapping of the gRPC code.
     init(_ status: GRPCStatus, detail: String = "", httpStatus: HTTPResponseStatus? = nil) {
         self.status = status
         self.detail = detail
         let number = status.code.httpStatus
-        // The one that NIO has no name for.
+        // NIO has no reason phrase for status 499.
         let usual: HTTPResponseStatus =
             status.code == .canceled
             ? .custom(code: UInt(number), reasonPhrase: "Client Closed Request")
@@ -24,7 +24,7 @@ struct GatewayError {
         self.httpStatus = httpStatus ?? usual
     }
 
-    /// The body of an answer that is an error.
+    /// The body of a unary error response.
     var json: JSON {
         .object(
             [
@@ -33,7 +33,7 @@ struct GatewayError {
             ] + details)
     }
 
-    /// What ends a stream.
+    /// The final message of a failed stream.
     var streamJSON: JSON {
         let code = JSON.integer(Int64(status.code.rawValue))
         return .object([
@@ -49,7 +49,7 @@ struct GatewayError {
         ])
     }
 
-    /// In the form that gRPC's own libraries know (`google.rpc.DebugInfo`).
+    /// The detail as a `google.rpc.DebugInfo`, which gRPC libraries understand.
     private var details: [(String, JSON)] {
         guard !detail.isEmpty else { return [] }
         let type = JSON.string("type.googleapis.com/google.rpc.DebugInfo")

@@ -1,29 +1,30 @@
 import NIOCore
 import NIOHTTP1
 
-/// How a call's answer reaches its client: as the answer to a request, or over a WebSocket.
+/// The transport of a gateway response: an HTTP exchange or a WebSocket.
 protocol GatewayOutlet: AnyObject {
-    /// Where the client is; nil once the connection is gone.
+    /// The client's address; nil once the connection is closed.
     var remoteAddress: SocketAddress? { get }
-    /// The common name in the client's certificate, if it showed one that is in order.
+    /// The common name of the client's certificate, if the client presented a valid one.
     var certificateName: String? { get }
-    /// Bytes that the client has yet to take.
+    /// The number of bytes not yet written to the socket.
     var unsentBytes: Int { get }
-    /// Whether the client may take its time: it is given no more than it has room for.
+    /// Whether a slow client is exempt from the stall timeout, because the sender applies
+    /// backpressure.
     var isPatient: Bool { get set }
-    /// Called when the client has left before the answer was complete.
+    /// Called if the client disconnects before the response is complete.
     var clientLeft: () -> Void { get set }
-    /// Called when the socket has taken most of what it was given.
+    /// Called when most of the buffered output has been written to the socket.
     var becameWritable: () -> Void { get set }
 
-    /// Answers as a whole.
+    /// Sends a complete response.
     func respond(_ status: HTTPResponseStatus, json: [UInt8])
-    /// Begins an answer that comes in chunks, or in WebSocket messages.
+    /// Begins a response that is sent in chunks or WebSocket messages.
     func begin()
     func send(_ bytes: [UInt8], as part: ChunkPart)
     func flush()
     func end()
-    /// Closes the connection, so that the client knows that the answer isn't complete.
+    /// Closes the connection, which signals to the client that the response is incomplete.
     func abort()
 }
 

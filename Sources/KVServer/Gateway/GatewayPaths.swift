@@ -1,7 +1,7 @@
 import EtcdWire
 
 extension RPCMethod {
-    /// Where the JSON gateway has the method, below `/v3/`; nil for those that etcd's doesn't have.
+    /// The method's path under `/v3/`; nil if the gateway does not serve it, as in etcd.
     var gatewayPath: String? {
         switch self {
         case .range: "kv/range"
@@ -63,7 +63,7 @@ extension RPCMethod {
         }
     }
 
-    /// Another path, under which older clients know the method.
+    /// An alternative path that older clients use.
     var formerGatewayPath: String? {
         switch self {
         case .leaseRevoke, .leaseTimeToLive, .leaseLeases: gatewayPath.map { "kv/\($0)" }

@@ -2,23 +2,23 @@ import NIOCore
 import NIOHTTP1
 import NIOWebSocket
 
-/// A call over a WebSocket: each message of the client is one of the call's, each message of the answer
-/// is one to the client, and both go on until one of them ends it.
+/// Carries a gateway stream over a WebSocket. WebSocket messages map to the stream's messages in
+/// both directions, until either side closes it.
 final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     typealias InboundIn = WebSocketFrame
     typealias OutboundIn = WebSocketFrame
     typealias OutboundOut = WebSocketFrame
 
-    /// The parts that a message may be cut into.
+    /// The maximum number of fragments in a message.
     private static let maxParts = 1_024
 
-    /// Called when the connection has become one.
+    /// Called when the upgrade is complete.
     private let opened: (WebSocket) -> Void
-    /// Called with each message of the client.
+    /// Called with each message from the client.
     var received: ([UInt8]) -> Void = { _ in }
     var clientLeft: () -> Void = {}
     var becameWritable: () -> Void = {}
-    /// It always may: there is no next request that would wait.
+    /// A slow client is always allowed, because no later request waits on this connection.
     var isPatient = true
     private var context: ChannelHandlerContext?
     var certificateName: String? { context?.channel.certificateName }
@@ -27,7 +27,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     init(opened: @escaping (WebSocket) -> Void) { self.opened = opened }
 
-    /// What is to stand in a connection's pipeline for it.
+    /// Returns the handlers to add to the connection's pipeline.
     func handlers(maxMessageBytes: Int) -> [any ChannelHandler] {
         [
             WebSocketFrameEncoder(),
@@ -45,11 +45,11 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
-        // Whoever takes the messages holds this object.
+        // Break the reference cycle: the receiving closure retains this object.
         received = { _ in }
     }
 
-    // MARK: - The client
+    // MARK: - Inbound
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isOver else { return }
@@ -66,7 +66,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
         }
     }
 
-    /// Reads only while the client takes what it is sent.
+    /// Applies backpressure by reading only while the channel is writable.
     func read(context: ChannelHandlerContext) {
         holdsRead = !context.channel.isWritable
         if !holdsRead { context.read() }
@@ -97,7 +97,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
         clientLeft()
     }
 
-    // MARK: - The answer
+    // MARK: - Outbound
 
     var remoteAddress: SocketAddress? { context?.remoteAddress }
 
@@ -113,7 +113,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     /// The parts of a chunk become the fragments of one message (RFC 6455 section 5.4).
     func send(_ bytes: [UInt8], as part: ChunkPart) {
         guard !isOver else { return }
-        // The end of a line says nothing here.
+        // WebSocket messages are framed, so the trailing newline is unnecessary.
         let trimmed: ArraySlice<UInt8> = bytes.dropLast(bytes.last == UInt8(ascii: "\n") ? 1 : 0)
         switch part {
         case .whole: write(.text, trimmed)
@@ -141,7 +141,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
         context.write(wrapOutboundOut(frame), promise: nil)
     }
 
-    /// Says that it is over, and gives the client time to read that.
+    /// Sends a close frame and gives the client time to read it.
     private func close(_ reason: WebSocketErrorCode) {
         guard let context else { return }
         var data = ByteBuffer()

@@ -3,18 +3,18 @@ import EtcdWire
 import JSONCoding
 import NIOHTTP1
 
-/// A request to go on as a WebSocket (RFC 6455 section 4.2).
+/// A WebSocket upgrade request (RFC 6455 section 4.2).
 struct WebSocketHandshake {
-    /// What the answer says besides that it agrees.
+    /// The headers of the 101 response.
     let answer: [(name: String, value: String)]
-    /// The token that browsers, which can't set headers here, hide in the name of a protocol, as the
-    /// clients of etcd's gateway do.
+    /// The token sent in `Sec-WebSocket-Protocol`, as with etcd's gateway. Browsers cannot set
+    /// other headers on a WebSocket.
     let token: String?
 
     enum Refusal: String, Error {
-        case none = "use POST, or ask for a WebSocket"
-        case version = "only version 13 of WebSocket is spoken here"
-        case key = "a WebSocket's client sends a Sec-WebSocket-Key"
+        case none = "use POST, or upgrade to a WebSocket"
+        case version = "only WebSocket version 13 is supported"
+        case key = "the Sec-WebSocket-Key header is missing"
 
         var httpStatus: HTTPResponseStatus {
             switch self {

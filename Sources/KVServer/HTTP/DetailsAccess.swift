@@ -2,15 +2,16 @@ import IPAddresses
 import NIOCore
 import Settings
 
-/// Who may see `/health?details`: everybody, unless a key or addresses are given.
+/// Access control for `/health?details`. It is open to all clients unless an API key or networks
+/// are configured.
 struct DetailsAccess: Sendable {
     static let keyHeader = "x-api-key"
 
-    /// What the header has to say.
+    /// The required value of the API key header.
     private var key: [UInt8]?
     private var networks: [IPNetwork] = []
 
-    /// Everybody may.
+    /// Creates a policy that allows all clients.
     init() {}
 
     func allows(_ request: HTTPRequest, from address: SocketAddress?) -> Bool {
@@ -30,19 +31,20 @@ extension DetailsAccess {
         if let file = settings.given("health-details-key-file") {
             let source = settings.source("health-details-key-file")
             let content = try ConfigurationFile.bytes(of: file.text, "the key", source: source)
-            // Editors end the line, and a header has no space around it.
+            // Trim whitespace: editors add a trailing newline, and header values are trimmed.
             let text = String(decoding: content, as: UTF8.self)
             let key = text.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace)
             guard !key.isEmpty else {
-                throw .settings("\(source) names an empty file", remedy: "write the key into it")
+                throw .settings(
+                    "\(source) names an empty file", remedy: "write the API key to that file")
             }
             self.key = Array(String(key.reversed()).utf8)
         }
         for text in SettingText.list(settings.text("health-details-from")) {
             guard let network = IPNetwork(text) else {
                 throw .settings(
-                    "\(settings.source("health-details-from")) has \"\(text)\", which is no address",
-                    remedy: "write addresses such as 10.0.4.7, or networks such as 10.0.0.0/8")
+                    "\(settings.source("health-details-from")) has the invalid address \"\(text)\"",
+                    remedy: "use addresses such as 10.0.4.7, or networks such as 10.0.0.0/8")
             }
             networks.append(network)
         }

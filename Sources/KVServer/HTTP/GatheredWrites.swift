@@ -1,12 +1,12 @@
 import NIOCore
 
-/// Makes one write of the small pieces that HTTP/1.1 is sent in: three for each chunk, and each would
-/// be a system call and a packet of its own. Stands in front of whoever makes them.
+/// Coalesces the small writes of the HTTP/1.1 encoder. Each chunk takes three writes, which would
+/// otherwise each cost a system call and a packet. It goes between the socket and the encoder.
 final class GatheredWrites: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// More bytes than this aren't kept back, nor copied to stand with others.
+    /// The maximum number of bytes to buffer. Larger writes pass through without a copy.
     private static let maxBytes = 16 << 10
 
     private var gathered = ByteBuffer()

@@ -12,7 +12,7 @@ enum GzipEncoding {
         }
     }
 
-    /// Nil if zlib has no memory.
+    /// Returns the compressed bytes, or nil if zlib runs out of memory.
     static func compress(_ bytes: [UInt8]) -> [UInt8]? {
         var stream = z_stream()
         // Adding 16 to the window size selects gzip's header and trailer.

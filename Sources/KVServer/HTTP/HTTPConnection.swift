@@ -5,9 +5,9 @@ import NIOCore
 import NIOHTTP1
 import SocketTransport
 
-/// A connection that speaks HTTP/1.1: gathers each request within its endpoint's limit and hands it
-/// over, one after the other. The next one waits until the client has taken nearly all of the answer
-/// before it, and while any waits, nothing more is read.
+/// Serves an HTTP/1.1 connection. It buffers each request, up to its endpoint's size limit, and
+/// dispatches one request at a time. A pipelined request waits until the client has read nearly all
+/// of the previous response, and reading pauses while it waits.
 final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = HTTPServerResponsePart
@@ -15,7 +15,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private enum Arrival {
         case part(HTTPServerRequestPart)
-        /// Nothing can follow it.
+        /// A parse error, which ends the connection.
         case malformed(HTTPParserError)
     }
 
@@ -30,19 +30,19 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private let logger: Logger
     private let connections: HTTPConnections
     private var context: ChannelHandlerContext?
-    /// What came behind the request that is being answered: one read brings no more than this holds.
+    /// Input that arrived after the request being served. It holds at most the result of one read.
     private var queue = CircularBuffer<Arrival>()
     private var isTakingQueue = false
-    /// Whether the socket would give more if it were asked.
+    /// Whether a read from the socket has been deferred.
     private var holdsRead = false
-    /// A request that is coming and will be answered.
+    /// The accepted request whose body is still arriving.
     private var incoming: Incoming?
     private var exchange: HTTPExchange?
-    /// Set behind the last answer: what still comes is passed over.
+    /// Set after the final response. Further input is discarded.
     private var isOver = false
-    /// The last one, which may still have bytes on their way.
+    /// The most recent exchange, which may still have unsent bytes.
     private weak var latest: HTTPExchange?
-    /// When something last came, or left.
+    /// The last time that input arrived or output made progress.
     private var movedAt = NIODeadline.now()
     private var unsentBytes = 0
     /// Whether the headers of a request have arrived.
@@ -73,9 +73,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         takeQueue(context)
     }
 
-    /// Takes what came until there is something to answer.
+    /// Processes queued input until a request is waiting for its response.
     private func takeQueue(_ context: ChannelHandlerContext) {
-        // An answer may be given at once; then the loop that runs already goes on.
+        // A synchronous response reenters this method; the outer loop then continues.
         guard !isTakingQueue else { return }
         isTakingQueue = true
         while exchange == nil, context.channel.isWritable || isOver, let arrival = queue.popFirst()
@@ -98,14 +98,15 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// The socket has more, or may have.
+    /// Intercepts a read, and defers it while requests are queued.
     func read(context: ChannelHandlerContext) {
         holdsRead = true
         readOn(context)
     }
 
-    /// Reads, unless something waits already. While a request is answered, reading on is how its client
-    /// is seen to leave; one that only ends its half of the connection would lose its answer.
+    /// Reads from the socket unless input is queued. During a response, reading continues only if
+    /// the exchange must detect a disconnect, because it makes a client that half-closes lose its
+    /// response.
     private func readOn(_ context: ChannelHandlerContext) {
         guard holdsRead, queue.isEmpty, exchange?.noticesEnd ?? true else { return }
         holdsRead = false
@@ -124,7 +125,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 return refuse(head, tooLarge: endpoint.maxBodyBytes, context)
             }
             incoming = Incoming(head: head, endpoint: endpoint, since: connections.now)
-            // curl asks before it sends a large body, and waits a second for the answer.
+            // curl sends `Expect: 100-continue` before a large body and waits a second for the
+            // reply.
             if head.headers["expect"].contains(where: { $0.lowercased() == "100-continue" }) {
                 let go = HTTPResponseHead(version: head.version, status: .continue)
                 context.writeAndFlush(wrapOutboundOut(.head(go)), promise: nil)
@@ -133,7 +135,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             refuse(
                 head, .notFound, .notFound,
                 """
-                404 page not found: there are \(router.summary); gRPC needs HTTP/2 with prior knowledge
+                404 page not found: the paths are \(router.summary); gRPC needs HTTP/2 with prior \
+                knowledge
                 """, context)
         case .wrongMethod(let allowed):
             let methods = allowed.map(\.rawValue).joined(separator: ", ")
@@ -155,7 +158,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         connections.noteIncoming(bytes.readableBytes)
     }
 
-    /// The request that was coming; it counts no more.
+    /// Removes the partly received request and releases its bytes from the shared limit.
     private func takeIncoming() -> Incoming? {
         guard let request = incoming else { return nil }
         incoming = nil
@@ -163,17 +166,18 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         return request
     }
 
-    // MARK: - Refusals
+    // MARK: - Rejections
 
     private func refuse(
         _ head: HTTPRequestHead, tooLarge limit: Int, _ context: ChannelHandlerContext
     ) {
         refuse(
             head, .payloadTooLarge, .invalidArgument,
-            "the request's body may have \(limit) bytes here", context)
+            "the request body exceeds this endpoint's limit of \(limit) bytes", context)
     }
 
-    /// Answers before the request is complete. Its rest isn't read, so nothing can follow it.
+    /// Responds before the request is complete, and closes the connection because the rest of the
+    /// request is not read.
     private func refuse(
         _ head: HTTPRequestHead, _ status: HTTPResponseStatus, _ code: GRPCStatusCode,
         _ reason: String, _ context: ChannelHandlerContext,
@@ -186,23 +190,23 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             status, error.json.text + "\n", headers: headers + [("connection", "close")])
     }
 
-    /// Answers what isn't HTTP, or more of it than a request may have.
+    /// Rejects input that is not HTTP or whose headers are too large.
     private func refuse(_ error: HTTPParserError, _ context: ChannelHandlerContext) {
         logger.warning(
-            "closing a client's connection: it speaks neither HTTP/1.1 nor HTTP/2",
+            "closing a client connection: the protocol is neither HTTP/1.1 nor HTTP/2",
             metadata: [
                 "from": "\(context.remoteAddress?.text ?? "?")", "error": "\(error)",
             ])
         let head = takeIncoming()?.head ?? HTTPRequestHead(version: .http1_1, method: .GET, uri: "")
         refuse(
             head, error == .headerOverflow ? .requestHeaderFieldsTooLarge : .badRequest,
-            .invalidArgument, "this isn't an HTTP request: \(error)", context)
+            .invalidArgument, "malformed HTTP request: \(error)", context)
     }
 
-    /// When the request began that is coming; the distant future while there is none.
+    /// The start time of the partly received request; the distant future if there is none.
     var incomingSince: NIODeadline { incoming?.since ?? .distantFuture }
 
-    /// Gives up the request that is coming.
+    /// Rejects the partly received request, if any.
     func refuseIncoming(_ status: HTTPResponseStatus, _ reason: String) {
         guard let context, let request = takeIncoming() else { return }
         refuse(request.head, status, .unavailable, reason, context)
@@ -225,10 +229,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         return exchange
     }
 
-    // MARK: - The connection
+    // MARK: - Connection
 
-    /// Ends what keeps its place for nothing. An answer may be silent for as long as it likes, and the
-    /// kernel asks whether its client is still there.
+    /// Enforces the idle and stall timeouts. A streaming response may stay silent indefinitely; TCP
+    /// keepalive detects whether its client is gone.
     func look() {
         guard let context else { return }
         let now = connections.now
@@ -238,7 +242,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         if isMoving { movedAt = now }
         unsentBytes = unsent
         if incoming != nil, now - movedAt > HTTPConnections.stallLimit {
-            refuseIncoming(.requestTimeout, "nothing of the request's body has come for a minute")
+            refuseIncoming(.requestTimeout, "the request body stalled for a minute")
         } else if now - movedAt
             > (unsent > 0 ? HTTPConnections.stallLimit : HTTPConnections.idleLimit)
         {
@@ -263,7 +267,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Whoever leaves in the middle of a request needs no word; the connection ends by itself then.
+        // A client that disconnects mid-request needs no response, and the connection closes
+        // anyway.
         guard let error = error as? HTTPParserError else { return context.close(promise: nil) }
         guard error != .invalidEOFState else { return }
         queue.append(.malformed(error))
@@ -272,18 +277,19 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 }
 
 extension Channel {
-    /// Ends the connection once everything written has left, and gives the client time to read: to close
-    /// at once with unread input, as of a refused request, would discard what is on its way.
+    /// Closes the connection after all output is sent and the client has had time to read it.
+    /// Closing immediately with unread input, as after a rejected request, would discard output in
+    /// flight.
     func closeAfterWriting() {
         close(mode: .output).whenFailure { _ in self.close(promise: nil) }
         eventLoop.scheduleTask(in: .seconds(1)) { self.close(promise: nil) }
     }
 
-    /// The common name in the other side's certificate, if it showed one that is in order.
+    /// The common name of the peer's certificate, if the peer presented a valid one.
     var certificateName: String? {
         (self as? SocketChannel)?.certificateName ?? parent?.certificateName
     }
 
-    /// Bytes that were written and that the socket hasn't taken.
+    /// The number of bytes that were written to the channel but not yet to the socket.
     var unsentBytes: Int { (try? syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
 }

@@ -2,16 +2,16 @@ import HTTP2
 import Logging
 import NIOCore
 
-/// What all HTTP/1.1 connections together may hold, and how long each may keep a place for nothing.
+/// The memory limit and timeouts shared by all HTTP/1.1 connections.
 ///
-/// Programs keep connections for later, and some send slowly. Neither may cost others their turn: a
-/// body that comes slowly gives way when there are many.
+/// Clients keep idle connections open, and some send slowly. Neither may starve other clients, so
+/// the oldest incomplete request is rejected when the memory limit is reached.
 final class HTTPConnections {
-    /// Bytes of requests that aren't there as a whole, all connections together.
+    /// The limit on the bytes of incomplete requests, across all connections.
     static let maxIncomingBytes = 64 << 20
     /// How long a connection may be idle between requests.
     static let idleLimit = TimeAmount.minutes(10)
-    /// How long nothing of a request's body may come, and how long nothing of an answer may be taken.
+    /// How long a request body or a response may make no progress.
     static let stallLimit = TimeAmount.seconds(60)
     private static let lookInterval = TimeAmount.seconds(10)
 
@@ -28,9 +28,10 @@ final class HTTPConnections {
 
     var now: NIODeadline { loop.now }
 
-    /// Speaks HTTP/1.1 on a connection that has just begun.
+    /// Sets up HTTP/1.1 on a new connection.
     ///
-    /// - Parameter drainedBytes: with more than this unsent, an answer waits for its client.
+    /// - Parameter drainedBytes: The number of unsent bytes above which a response waits for its
+    ///   client.
     func serveHTTP1(
         _ router: HTTPRouter, on channel: any Channel, drainedBytes: Int, deadline: SetupDeadline,
         logger: Logger
@@ -52,7 +53,8 @@ final class HTTPConnections {
         connections[ObjectIdentifier(connection)] = nil
     }
 
-    /// A connection holds so many bytes more, or fewer, of a request that is coming.
+    /// Adjusts the total size of incomplete requests, and rejects the oldest while it exceeds the
+    /// limit.
     func noteIncoming(_ change: Int) {
         incomingBytes += change
         while incomingBytes > maxIncomingBytes {
@@ -61,8 +63,8 @@ final class HTTPConnections {
             slowest.refuseIncoming(
                 .serviceUnavailable,
                 """
-                requests of \(maxIncomingBytes) bytes are coming, and this one has been for the longest; \
-                try again
+                incomplete requests exceed \(maxIncomingBytes) bytes in total, and this one is the \
+                oldest; retry
                 """)
         }
     }

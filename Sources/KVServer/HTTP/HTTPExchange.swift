@@ -1,7 +1,8 @@
 import NIOCore
 import NIOHTTP1
 
-/// Which part of a chunk some bytes are. Nothing else may be sent between the parts of one chunk.
+/// The position of some bytes within an HTTP chunk. Nothing else may be sent between the parts of
+/// one chunk.
 enum ChunkPart: Equatable {
     case whole
     case first(totalBytes: Int)
@@ -9,27 +10,31 @@ enum ChunkPart: Equatable {
     case last
 }
 
-/// A request's answer: in one piece with `respond`, or in many with `begin`, `send` and `end`.
-/// Belongs to the connection's event loop. What is sent when the client is gone is dropped.
+/// The response to one request, sent whole with `respond`, or in pieces with `begin`, `send` and
+/// `end`. Use it only on the connection's event loop. Output is dropped once the client has
+/// disconnected.
 final class HTTPExchange {
     private let head: HTTPRequestHead
-    /// What every answer to this client says.
+    /// Headers added to every response to this request, such as CORS headers.
     private let headers: [(name: String, value: String)]
     private let context: ChannelHandlerContext
-    /// Told once, when the answer is complete; with true if the connection ends behind it.
+    /// Called once when the response is complete, with true if the connection then closes.
     private let finished: (_ isLast: Bool) -> Void
     private var isFinished = false
-    /// Only the end of the connection tells where the answer ends: its client knows no chunks.
+    /// Whether closing the connection marks the end of the response, because HTTP/1.0 has no
+    /// chunks.
     private var endsWithConnection = false
-    /// Set when another exchange has begun on the connection: nearly all of this one had left by then.
+    /// Set when the connection's next exchange begins. Nearly all of this response has been sent by
+    /// then.
     var hasLeft = false
-    /// Whether the client may take its time: it is given no more than it has room for.
+    /// Whether a slow client is exempt from the stall timeout, because the sender applies
+    /// backpressure.
     var isPatient = false
-    /// Whether a client that leaves is to be noticed at once, and not when there is something to say.
+    /// Whether to detect a disconnect immediately, instead of at the next write.
     var noticesEnd = false
-    /// Called when the client has left before its answer was complete.
+    /// Called if the client disconnects before the response is complete.
     var clientLeft: () -> Void = {}
-    /// Called when the socket has taken most of what it was given, after `isWritable` was false.
+    /// Called when `isWritable` becomes true again.
     var becameWritable: () -> Void = {}
 
     init(
@@ -43,16 +48,17 @@ final class HTTPExchange {
         self.finished = finished
     }
 
-    /// False while the client takes no more; whoever sends pieces waits for `becameWritable`.
+    /// False while the client is not reading. A streaming sender must then wait for
+    /// `becameWritable`.
     var isWritable: Bool { context.channel.isWritable }
 
     var remoteAddress: SocketAddress? { context.remoteAddress }
     var certificateName: String? { context.channel.certificateName }
 
-    /// Bytes of the answer that the socket hasn't taken.
+    /// The number of response bytes not yet written to the socket.
     var unsentBytes: Int { hasLeft ? 0 : context.channel.unsentBytes }
 
-    /// Answers as a whole.
+    /// Sends a complete response with a text body.
     func respond(
         _ status: HTTPResponseStatus, type: String = "application/json", _ body: String,
         headers: [(name: String, value: String)] = []
@@ -60,7 +66,7 @@ final class HTTPExchange {
         respond(status, type: type, Array(body.utf8), headers: headers)
     }
 
-    /// Answers as a whole.
+    /// Sends a complete response.
     func respond(
         _ status: HTTPResponseStatus, type: String = "application/json", _ body: [UInt8],
         headers: [(name: String, value: String)] = []
@@ -70,7 +76,7 @@ final class HTTPExchange {
         end()
     }
 
-    /// Begins an answer whose length isn't known.
+    /// Begins a response of unknown length.
     func begin(
         _ status: HTTPResponseStatus, type: String, headers: [(name: String, value: String)] = []
     ) {
@@ -86,13 +92,13 @@ final class HTTPExchange {
         write(.head(HTTPResponseHead(version: head.version, status: status, headers: fields)))
     }
 
-    /// Sends a piece, as a chunk of its own.
+    /// Sends the bytes as one chunk.
     func send(_ bytes: [UInt8]) {
         guard head.method != .HEAD, !bytes.isEmpty else { return }
         write(.body(.byteBuffer(ByteBuffer(bytes: bytes))))
     }
 
-    /// Sends a chunk that may be too large to hold in memory.
+    /// Sends part of a chunk that may be too large to hold in memory.
     func send(_ bytes: [UInt8], as part: ChunkPart) {
         // HTTP/1.0 and HTTP/2 have no chunks.
         guard part != .whole, head.version == .http1_1, head.method != .HEAD, !isFinished,
@@ -107,12 +113,12 @@ final class HTTPExchange {
         encoder.write(NIOAny(buffer), promise: nil)
     }
 
-    /// Sends what was given so far.
+    /// Sends the buffered output.
     func flush() {
         if !isFinished { context.flush() }
     }
 
-    /// Ends the answer.
+    /// Ends the response.
     func end() {
         guard !isFinished else { return }
         write(.end(nil))
@@ -123,13 +129,13 @@ final class HTTPExchange {
         finished(isLast)
     }
 
-    /// Closes the connection in the middle of an answer, or behind one that the client doesn't take:
-    /// so it knows that the answer isn't complete.
+    /// Closes the connection during a response, or after a response that the client does not read.
+    /// This signals to the client that the response is incomplete.
     func abort() {
         context.close(promise: nil)
     }
 
-    /// Agrees to go on with another protocol, which these handlers speak.
+    /// Responds with 101 Switching Protocols and replaces the HTTP handlers with `handlers`.
     func upgrade(
         _ headers: [(name: String, value: String)], to handlers: [any ChannelHandler]
     ) {
@@ -142,7 +148,7 @@ final class HTTPExchange {
         write(.end(nil))
         context.flush()
         isFinished = true
-        // Nothing is read until this one has gone, for it has an exchange that never ends.
+        // Nothing is read until the `HTTPConnection` is removed, because this exchange never ends.
         let pipeline = context.pipeline.syncOperations
         let removed = [
             try? pipeline.context(handlerType: ByteToMessageHandler<HTTPRequestDecoder>.self),
@@ -154,14 +160,14 @@ final class HTTPExchange {
             let (context, handlers) = guarded.value
             let pipeline = context.pipeline
             guard context.channel.isActive else { return }
-            // They take the place of this exchange's connection at the end.
+            // The new handlers replace the `HTTPConnection` at the end of the pipeline.
             try? pipeline.syncOperations.addHandlers(handlers)
             pipeline.syncOperations.removeHandler(context: context, promise: nil)
             pipeline.read()
         }
     }
 
-    /// The connection is gone.
+    /// Ends the exchange because the connection has closed.
     func abandon() {
         guard !isFinished else { return }
         isFinished = true

@@ -1,29 +1,30 @@
 import NIOHTTP1
 import TextDecoding
 
-/// What is served over HTTP/1.1, by path. Whoever serves something registers it once, before the
-/// first connection.
+/// Maps HTTP paths to their handlers. Each endpoint is registered once, before the first
+/// connection.
 final class HTTPRouter {
-    /// Answers a request, at once or later, on the event loop.
+    /// A handler that runs on the event loop and responds immediately or later.
     typealias Serve = (HTTPRequest, HTTPExchange) -> Void
 
     struct Endpoint {
         let methods: [HTTPMethod]
-        /// Requests with more are refused before they are read.
+        /// Larger requests are rejected before their body is read.
         let maxBodyBytes: Int
         let serve: Serve
     }
 
-    /// Some clients send a body where none is asked for: Patroni to `/version`.
+    /// The body size tolerated where none is expected. Patroni, for example, sends one to
+    /// `/version`.
     static let ignoredBodyBytes = 4 << 10
 
-    /// Which web pages may call.
+    /// The cross-origin policy for browser requests.
     let origins: Origins
     private var endpoints: [String: Endpoint] = [:]
 
     init(origins: Origins = Origins()) { self.origins = origins }
 
-    /// Serves a path. `GET` brings `HEAD` along.
+    /// Registers a handler for a path. Allowing `GET` also allows `HEAD`.
     func on(
         _ path: String, _ methods: [HTTPMethod] = [.GET], maxBodyBytes: Int = ignoredBodyBytes,
         serve: @escaping Serve
@@ -32,7 +33,7 @@ final class HTTPRouter {
         endpoints[path] = Endpoint(methods: methods, maxBodyBytes: maxBodyBytes, serve: serve)
     }
 
-    /// What a browser asks before a page's call; the answer is in the headers (`Origins`).
+    /// Handles CORS preflight requests. `Origins` supplies the response headers.
     private let question = Endpoint(
         methods: [.OPTIONS], maxBodyBytes: ignoredBodyBytes
     ) { _, exchange in exchange.respond(.ok, "") }
@@ -52,7 +53,8 @@ final class HTTPRouter {
         return isServed ? .endpoint(endpoint) : .wrongMethod(allowed: endpoint.methods)
     }
 
-    /// What there is, for whoever asks for another path. Of paths with several parts the first is named.
+    /// The registered paths, for the 404 response. Nested paths are shortened to their first
+    /// component.
     var summary: String {
         let paths = endpoints.keys.map { path in
             let parts = path.split(separator: "/")
@@ -62,12 +64,12 @@ final class HTTPRouter {
     }
 }
 
-/// A request that has come as a whole.
+/// A completely received HTTP request.
 struct HTTPRequest {
     let method: HTTPMethod
-    /// Without the query.
+    /// The path without the query string.
     let path: String
-    /// Names and values behind the question mark, decoded; a name alone has an empty value.
+    /// The decoded query parameters. A name without `=` has an empty value.
     let query: [(name: String, value: String)]
     let headers: HTTPHeaders
     let body: [UInt8]
@@ -81,10 +83,10 @@ struct HTTPRequest {
         self.body = body
     }
 
-    /// The first value of a name in the query.
+    /// Returns the first value of a query parameter.
     subscript(name: String) -> String? { query.first { $0.name == name }?.value }
 
-    /// All values of a name in the query.
+    /// Returns all values of a query parameter.
     func values(_ name: String) -> [String] { query.filter { $0.name == name }.map(\.value) }
 
     static func path(of uri: String) -> String { String(uri.prefix { $0 != "?" }) }
@@ -97,7 +99,7 @@ struct HTTPRequest {
         }
     }
 
-    /// What a form's encoding stands for; a percent sign without two digits stands for itself.
+    /// Decodes form encoding. A percent sign without two hexadecimal digits is left as it is.
     private static func decode(_ text: Substring) -> String {
         let spaced = text.utf8.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
         return String(decoding: PercentDecoding.decode(spaced), as: UTF8.self)

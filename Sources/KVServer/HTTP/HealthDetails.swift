@@ -4,27 +4,28 @@ import KVCore
 import NIOCore
 import Replica
 
-/// What `/health?details` tells of each part of a member.
+/// The per-component status that `/health?details` returns.
 ///
-/// A part that is down needs somebody to look at it; the member as a whole may serve all the same.
+/// A component that is down needs an operator's attention, although the member may still be
+/// serving.
 struct HealthDetails {
-    /// A write to the log that takes longer makes clients wait noticeably.
+    /// A log sync that takes longer than this delays clients noticeably.
     private static let longestSync = TimeAmount.seconds(1)
-    /// Entries that are committed and not applied. So many are never there for long.
+    /// The threshold for committed but unapplied entries. A healthy member exceeds it only briefly.
     private static let mostUnapplied: UInt64 = 5_000
 
     private struct Part {
         let name: String
         var latency: TimeAmount?
-        /// What is wrong, or nil.
+        /// The problem, or nil if the component is healthy.
         let error: String?
     }
 
     private let parts: [Part]
 
     /// - Parameters:
-    ///   - failure: why a linearizable read failed, or nil.
-    ///   - latency: how long it took.
+    ///   - failure: The error of a linearizable read, or nil if it succeeded.
+    ///   - latency: The latency of that read.
     init(
         _ status: MemberStatus, _ host: MemberDetails, quorumFailure failure: String?,
         quorumTook latency: TimeAmount
@@ -44,8 +45,8 @@ struct HealthDetails {
             Part(
                 name: "space",
                 error: status.isDiskFull
-                    ? "the disk is full: writes are refused"
-                    : isFull ? "the quota is used up: writes are refused" : nil),
+                    ? "the disk is full: writes are rejected"
+                    : isFull ? "the space quota is exceeded: writes are rejected" : nil),
         ]
     }
 

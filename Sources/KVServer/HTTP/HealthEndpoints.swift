@@ -6,18 +6,18 @@ import NIOHTTP1
 import Replica
 import ServiceProcess
 
-/// `/version` and what probes and load balancers ask, answered as etcd 3.6 does.
+/// Serves `/version` and the health endpoints for probes and load balancers, as etcd 3.6 does.
 ///
-/// `/health` and `/readyz` say whether the member serves linearizable reads, `/livez` and
-/// `/health?serializable=true` whether it serves at all: a cluster without a leader isn't helped by
-/// restarting its members.
+/// `/health` and `/readyz` report whether the member serves linearizable reads. `/livez` and
+/// `/health?serializable=true` report only whether it responds at all, because restarting members
+/// does not help a cluster that has no leader.
 struct HealthEndpoints {
-    /// What etcd's probes call their parts.
+    /// The checks of a probe, with etcd's names.
     private enum Check: String {
         case dataCorruption = "data_corruption"
         case serializableRead = "serializable_read"
         case linearizableRead = "linearizable_read"
-        /// Not in etcd.
+        /// A Martlet extension.
         case diskSync = "disk_sync"
     }
 
@@ -37,7 +37,7 @@ struct HealthEndpoints {
             exchange.respond(
                 .ok, "{\"etcdserver\":\"\(version)\",\"etcdcluster\":\"\(version)\"}\n")
         }
-        // Where Spring's applications have it, and tools look for it.
+        // Tools that monitor Spring applications expect `/actuator/health`.
         for path in ["/health", "/actuator/health"] { router.on(path, serve: health) }
         registerProbe("/livez", [.serializableRead], at: router)
         registerProbe(
@@ -57,7 +57,7 @@ struct HealthEndpoints {
         }
         guard detailsAccess.allows(request, from: exchange.remoteAddress) else {
             let reason =
-                "details need the header X-Api-Key with the key, or an address that may see them"
+                "health details require a valid X-Api-Key header or an allowed client address"
             return exchange.respond(
                 .forbidden, JSON.object([("error", .string(reason))]).text + "\n")
         }
@@ -77,7 +77,7 @@ struct HealthEndpoints {
         }
     }
 
-    /// Finds the reason why the member is unhealthy, or nil.
+    /// Calls `done` with the reason why the member is unhealthy, or with nil.
     private func judge(
         isLocal: Bool, excluding excluded: [String], for exchange: HTTPExchange,
         _ done: @escaping (String?) -> Void
@@ -90,7 +90,7 @@ struct HealthEndpoints {
         }
     }
 
-    /// What is known to be wrong without a read, in etcd's words where it has some.
+    /// Returns a failure that is known without a read, using etcd's text where it has one.
     private func standingReason(isLocal: Bool, excluding excluded: [String]) -> String? {
         let status = replica.status
         if let alarm = status.ownAlarms.first(where: { !excluded.contains($0.etcdName) }) {
@@ -116,7 +116,7 @@ struct HealthEndpoints {
 
     // MARK: - /livez and /readyz
 
-    /// A probe with its parts, each of which has a path of its own as well.
+    /// Registers a probe, and a subpath for each of its checks.
     private func registerProbe(_ path: String, _ checks: [Check], at router: HTTPRouter) {
         router.on(path) { request, exchange in
             let excluded = request.values("exclude")
@@ -134,7 +134,8 @@ struct HealthEndpoints {
         }
     }
 
-    /// Runs the checks one after the other, and tells of each if one fails or the client wants to know.
+    /// Runs the checks in order. The response lists each result if a check fails or `isVerbose` is
+    /// set.
     private func probe(
         _ checks: [Check], _ isVerbose: Bool, _ exchange: HTTPExchange, told: String = "",
         hasFailed: Bool = false
@@ -156,7 +157,7 @@ struct HealthEndpoints {
 
     // MARK: - Checks
 
-    /// Calls back with nil, or with what is wrong.
+    /// Runs one check and calls `done` with its failure, or with nil.
     private func run(
         _ check: Check, for exchange: HTTPExchange, _ done: @escaping (String?) -> Void
     ) {
@@ -192,8 +193,8 @@ struct HealthEndpoints {
 }
 
 extension MemberStatus {
-    /// Alarms that concern this member. Where another one's data differs, only that one serves nothing;
-    /// load balancers would take all of them away.
+    /// The alarms that affect this member. Another member's corruption alarm is excluded: only that
+    /// member stops serving, and load balancers would otherwise remove every member.
     fileprivate var ownAlarms: [Alarm] {
         alarms.filter { $0.kind == .noSpace || $0.member == 0 || $0.member == id }
             + (isDiskFull ? [Alarm(member: id, kind: .noSpace)] : [])

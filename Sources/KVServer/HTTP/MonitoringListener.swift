@@ -2,10 +2,10 @@ import Logging
 import NIOCore
 import SocketTransport
 
-/// Metrics and health on addresses apart from the clients' (`--listen-metrics-urls`): those who watch
-/// members needn't reach the data.
+/// Serves metrics and health on separate addresses (`--listen-metrics-urls`), so that monitoring
+/// needs no access to the data.
 final class MonitoringListener {
-    /// Unsent bytes at which an answer waits for its client.
+    /// The number of unsent bytes above which a response waits for its client.
     private static let drainedBytes = 32 << 10
 
     private let loop: SocketLoop
@@ -16,7 +16,6 @@ final class MonitoringListener {
     private let logger: Logger
     private var servers: [SocketListener] = []
 
-    /// - Parameter router: has what is served here.
     init(
         router: HTTPRouter, openFiles: OpenFiles, security: ListenerSecurity?, loop: SocketLoop,
         logger: Logger
@@ -31,7 +30,7 @@ final class MonitoringListener {
 
     /// Binds the addresses.
     ///
-    /// - Throws: what `SocketListener` throws of the first that can't be bound.
+    /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint]) throws {
         let (router, connections, logger) = (router, connections, logger)
         servers = try SocketListener.all(

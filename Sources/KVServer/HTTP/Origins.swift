@@ -1,18 +1,18 @@
 import NIOHTTP1
 
-/// Which web pages a browser may let call this member (`--cors`).
+/// The origins whose web pages may send requests to this member (`--cors`).
 ///
-/// A browser says of each request that could change something which page it comes from. Programs say
-/// nothing of the kind and are served.
+/// Browsers add an `Origin` header to every request that could change state. Other clients send
+/// none and are always served.
 struct Origins {
-    /// What a page sends with its calls: a form, or a page of another site that wasn't asked for leave,
-    /// can't.
+    /// A header required of browser requests, against CSRF. A form cannot set it, and another site
+    /// cannot without a preflight request.
     static let ownHeader = "x-martlet-request"
 
     private let allowed: Set<String>
     private let allowsAll: Bool
 
-    /// - Parameter allowed: origins like `https://config.example.com`; `*` for all.
+    /// - Parameter allowed: Origins such as `https://config.example.com`, or `*` for all.
     init(allowed: [String] = []) {
         self.allowed = Set(allowed.map { $0.lowercased() })
         allowsAll = allowed.contains("*")
@@ -32,21 +32,22 @@ struct Origins {
             return .served
         }
         let opensSocket = head.headers.contains(name: "upgrade")
-        // What comes of the others a browser keeps from the page.
+        // Other requests change nothing, and the browser hides their responses from the page.
         guard opensSocket || head.method == .POST else { return .served }
         let host = head.headers.first(name: "host")?.lowercased() ?? ""
         guard ["http://\(host)", "https://\(host)"].contains(origin.lowercased()) else {
             return .refused(
-                "the page comes from \(origin), not from here; --cors=\(origin) would allow it")
+                "cross-origin request from \(origin) is not allowed; allow it with --cors=\(origin)"
+            )
         }
-        // A browser lets no page set headers of a WebSocket.
+        // Browsers do not let pages set headers on a WebSocket.
         guard opensSocket || head.headers.contains(name: Self.ownHeader) else {
-            return .refused("a call from a page needs the header X-Martlet-Request, with any value")
+            return .refused("a browser request needs the X-Martlet-Request header, with any value")
         }
         return .served
     }
 
-    /// What tells a browser that a page may read the answer, and what else it may ask for.
+    /// Returns the CORS response headers for an allowed origin.
     func headers(for head: HTTPRequestHead) -> [(name: String, value: String)] {
         guard let origin = head.headers.first(name: "origin"), allows(origin) else { return [] }
         return [

@@ -3,10 +3,10 @@ import JSONCoding
 import KVCore
 import NIOHTTP1
 
-/// The page under `/ui/`, for people with a browser.
+/// Serves the web UI under `/ui/`.
 ///
-/// Its headers let it do what it needs and nothing else: what stands in keys and values can become
-/// neither markup nor a script, and no other site can show the page within its own.
+/// The security headers allow only what the UI needs: keys and values cannot be interpreted as
+/// markup or scripts, and other sites cannot embed the UI in a frame.
 struct PageEndpoints {
     private static let root = "/ui/"
 
@@ -17,7 +17,7 @@ struct PageEndpoints {
     func register(at router: HTTPRouter) {
         router.on("/ui") { _, exchange in
             exchange.respond(
-                .permanentRedirect, type: "text/plain; charset=utf-8", "the page is at /ui/\n",
+                .permanentRedirect, type: "text/plain; charset=utf-8", "the web UI is at /ui/\n",
                 headers: [("location", Self.root)])
         }
         for file in WebAsset.all {
@@ -31,7 +31,7 @@ struct PageEndpoints {
         let wantsGzip = GzipEncoding.isAccepted(by: request.headers)
         let digest = Base64.encode(Array(SHA256.hash(data: bytes).prefix(12)))
         let tag = "\"\(digest)\(wantsGzip ? "-gzip" : "")\""
-        // Asked for again each time, so that a new version of the program shows its own page at once.
+        // Browsers revalidate on every load, so that an upgraded member's UI appears immediately.
         let headers = [
             ("etag", tag), ("cache-control", "no-cache"), ("vary", "accept-encoding"),
             ("content-security-policy", contentPolicy), ("x-content-type-options", "nosniff"),
@@ -49,7 +49,8 @@ struct PageEndpoints {
             .ok, type: file.type, compressed, headers: headers + [("content-encoding", "gzip")])
     }
 
-    /// The page may ask this member, and the others how they are.
+    /// The content security policy. The UI may connect to this member, and to the others for their
+    /// status.
     private var contentPolicy: String {
         let members = replica.status.members.flatMap(\.clientURLs).filter(Self.isPlainURL)
         return """
@@ -60,7 +61,7 @@ struct PageEndpoints {
             """
     }
 
-    /// Whether a member's address can stand in the policy without saying anything else there.
+    /// Whether a member's URL can be inserted into the policy without injecting a directive.
     private static func isPlainURL(_ url: String) -> Bool {
         (url.hasPrefix("http://") || url.hasPrefix("https://"))
             && url.utf8.allSatisfy { byte in

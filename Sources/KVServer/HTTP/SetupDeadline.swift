@@ -2,16 +2,16 @@ import Logging
 import NIOCore
 import SocketTransport
 
-/// Closes an accepted connection that is not in use in time, whatever stage it is in: waiting for the
-/// first byte, the TLS handshake, the HTTP/2 preface or the first request's headers.
+/// Closes an accepted connection that does not complete its setup in time, at any stage: the first
+/// byte, the TLS handshake, the HTTP/2 preface or the first request's headers.
 ///
-/// Received bytes do not extend the deadline. The protocol's handler is asked once, when the deadline
-/// passes, so requests pay nothing for it.
+/// Received bytes do not extend the deadline. `isMet` is evaluated once, when the deadline passes,
+/// so it adds no cost to requests.
 final class SetupDeadline {
-    /// From the accept.
+    /// The time allowed after the connection is accepted.
     static let limit = TimeAmount.seconds(20)
 
-    /// Whether the connection may stay. Set when its protocol is known.
+    /// Returns whether the setup is complete. It is set once the protocol is known.
     var isMet: () -> Bool = { false }
 
     init(_ channel: any Channel, logger: Logger) {

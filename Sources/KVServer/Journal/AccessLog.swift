@@ -3,10 +3,10 @@ import Logging
 import ServiceProcess
 import Synchronization
 
-/// Writes a line for each call that was slow or failed. It is worded and written on a thread of its own,
-/// which begins with the first of them; `LineLogHandler` counts what would say the same over and over.
+/// Logs each slow or failed request. Lines are formatted and written on a separate thread, which
+/// starts with the first one. `LineLogHandler` suppresses and counts repeated lines.
 final class AccessLog {
-    /// Calls that wait for their lines; of more only the number is told.
+    /// The maximum number of requests waiting to be logged. Further ones are only counted.
     private static let maxWaiting = 256
 
     private struct Backlog {
@@ -42,13 +42,14 @@ final class AccessLog {
             }
             if leftOut > 0 {
                 logger.warning(
-                    "more calls failed or were slow than there are lines for",
+                    "too many failed or slow requests; some were not logged",
                     metadata: ["count": .stringConvertible(leftOut)])
             }
         }
     }
 
-    /// What a client did wrong is worth less than what this member couldn't do.
+    /// Returns the log level: warning for slow requests and server problems, info for client
+    /// errors.
     private static func level(of call: EndedCall) -> Logger.Level {
         switch call.code {
         case .ok, .canceled, .resourceExhausted: .warning
@@ -77,9 +78,9 @@ final class AccessLog {
 
     private static func text(_ call: EndedCall) -> String {
         switch call.code {
-        case .ok: "a call was slow"
-        case .canceled: "a client gave a slow call up"
-        default: "a call failed: \(call.message)"
+        case .ok: "slow request"
+        case .canceled: "slow request cancelled by the client"
+        default: "request failed: \(call.message)"
         }
     }
 }

@@ -6,18 +6,18 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// What is kept of calls: all are counted; those that were slow or failed get a line in the log; those
-/// that somebody traces are recorded.
+/// Observes client requests. It counts all of them, logs the slow and failed ones, and traces the
+/// sampled ones.
 ///
-/// Each call that begins here ends here once, however it ends.
+/// Every request reported as started must be reported as ended exactly once, whatever its outcome.
 final class CallJournal {
     let counts: CallCounts
-    /// What a call's time went to, from its beginning to its end.
+    /// Splits a request's duration into its steps.
     private let steps: (Answer.Wait, _ begin: UInt64, _ end: UInt64) -> [CallStep]
     private let accessLog: AccessLog
-    /// Nil while nothing is traced.
+    /// Nil if tracing is disabled.
     let tracer: Tracer?
-    /// In ticks of `UnaryCallTag`.
+    /// The slow request threshold, in ticks of `UnaryCallTag`.
     private let slowTicks: UInt64
 
     init(
@@ -31,16 +31,16 @@ final class CallJournal {
         slowTicks = UInt64(slowCall.nanoseconds) / UnaryCallTag.tickNanoseconds
     }
 
-    // MARK: - Unary calls that the replica has
+    // MARK: - Unary requests submitted to the replica
 
-    /// Its answer leaves in this turn.
+    /// Records a successful request whose response is sent in this turn.
     func answered(_ call: UnaryCallTag, of session: ClientSession, _ past: CallPast) {
         let ticks = counts.answered(call)
         guard ticks >= slowTicks || !session.spans.isEmpty else { return }
         tell(call, GRPCStatus(.ok), "", of: session, past, isSlow: ticks >= slowTicks)
     }
 
-    /// It ended otherwise, or its answer was sent piece by piece.
+    /// Records a request that failed, was cancelled, or had its response sent in chunks.
     func ended(
         _ call: UnaryCallTag, _ status: GRPCStatus, detail: String = "", of session: ClientSession,
         _ past: CallPast
@@ -70,13 +70,14 @@ final class CallJournal {
             call.traceID = span.traceID
             tracer?.end(call, span)
         }
-        // A client that gave up before anything was slow had its own reasons.
+        // A cancellation is logged only if the request was slow.
         if isSlow || call.code != .ok && call.code != .canceled { accessLog.note(call) }
     }
 
-    // MARK: - Others
+    // MARK: - Other requests
 
-    /// A call begins. Of streams there are no traces: most last as long as their clients.
+    /// Records the start of a request. Streams are not traced, because most last as long as their
+    /// client.
     func started(
         _ method: RPCMethod, _ stream: StreamID, _ head: RequestHead,
         on connection: any ClientConnection
@@ -90,7 +91,7 @@ final class CallJournal {
         }
     }
 
-    /// A stream has ended, or a call that never reached the replica.
+    /// Records the end of a stream, or of a request that never reached the replica.
     func ended(
         _ method: RPCMethod, _ status: GRPCStatus, detail: String = "", _ stream: StreamID,
         on connection: any ClientConnection
@@ -109,7 +110,7 @@ final class CallJournal {
 }
 
 extension Principal {
-    /// For people to read; nil for a token that proves nothing.
+    /// The user name for logs and traces; nil for an invalid token.
     fileprivate var provenName: String? {
         name.isEmpty ? nil : String(decoding: name, as: UTF8.self)
     }

@@ -1,22 +1,24 @@
 import RaftCore
 import Replica
 
-/// A part of the time that a call took. Steps may overlap: while this member's disk writes an entry, so
-/// do the others'.
+/// One step of a request's latency. Steps may overlap, because all members write an entry to disk
+/// in parallel.
 struct CallStep: Equatable, Sendable {
     enum Kind: String, Sendable, CaseIterable {
-        /// Until the entry was in this member's log: on its way through the leader, if that is another.
+        /// The time until the entry is in this member's log. On a follower, it includes the trip
+        /// through the leader.
         case queue
-        /// Until this member's disk had it.
+        /// The time until the entry is durable on this member.
         case sync
-        /// Until this member knew that a majority had it; for a read, that the leader still led.
+        /// The time until this member learns of the commit or, for a read, until leadership is
+        /// confirmed.
         case quorum
-        /// Until it was applied here and answered.
+        /// The time until the entry is applied and the response is sent.
         case apply
     }
 
     var kind: Kind
-    /// In nanoseconds of the system's clock.
+    /// The start and end, in nanoseconds of the system clock.
     var begin: UInt64
     var end: UInt64
 
@@ -24,7 +26,7 @@ struct CallStep: Equatable, Sendable {
 }
 
 extension EntryTimes {
-    /// What a call went through, from its beginning to its answer.
+    /// Returns the steps of a request, from its arrival to its response.
     func steps(
         of wait: Answer.Wait, from begin: UInt64, to end: UInt64, loopBegan: UInt64
     ) -> [CallStep] {
@@ -33,7 +35,7 @@ extension EntryTimes {
         case .none: return []
         case .entry(let index):
             let logged = within(time(index, \.last) ?? begin)
-            // The others may have been quicker than this disk.
+            // The other members may have committed the entry before this disk synced it.
             let durable = within(time(index, \.durable) ?? end)
             let committed = max(within(time(index, \.committed) ?? end), logged)
             return [
@@ -53,8 +55,8 @@ extension EntryTimes {
 }
 
 extension [CallStep] {
-    /// The step that the answer waited for longest. Where this member's disk was ready before a majority
-    /// was, only what came behind it was the others'; where it wasn't, nobody waited for it.
+    /// The step that delayed the response most. If the local sync finished before the commit, only
+    /// the time after the sync counts as quorum. Otherwise the sync delayed nothing.
     var longest: CallStep.Kind? {
         guard let end = map(\.end).max(), let begin = map(\.begin).min(), end > begin else {
             return nil

@@ -1,9 +1,9 @@
 import EtcdWire
 import JSONCoding
 
-/// What a collector says when it has taken a request: OTLP's `ExportTraceServiceResponse`.
+/// Decodes a collector's response, OTLP's `ExportTraceServiceResponse`.
 enum CollectorAnswer {
-    /// How many spans it didn't want; an answer that can't be read says nothing of that.
+    /// Returns the number of spans that the collector rejected, or 0 if the response is malformed.
     static func rejectedSpans(_ answer: [UInt8], _ encoding: TraceSettings.Encoding) -> UInt64 {
         switch encoding {
         case .protobuf: (try? rejectedSpans(protobuf: answer[...])) ?? 0

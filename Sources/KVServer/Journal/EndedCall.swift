@@ -1,29 +1,29 @@
 import EtcdWire
 
-/// A call that has ended, as logs and traces tell of it.
+/// A finished request, as it appears in logs and traces.
 struct EndedCall: Sendable {
     var method: RPCMethod
     var code: GRPCStatusCode
-    /// What the client was told; empty if it succeeded.
+    /// The error message sent to the client; empty on success.
     var message = ""
-    /// Cause and remedy, where the message doesn't say them.
+    /// The cause and remedy, if the message does not include them.
     var detail = ""
-    /// Address and port; nil if the connection is gone.
+    /// The client's address and port; nil if the connection has closed.
     var client: String?
-    /// Who called, if they proved it.
+    /// The authenticated user, if any.
     var user: String?
-    /// The request's message, or its beginning.
+    /// The request message, which may be truncated.
     var request: [UInt8] = []
-    /// In nanoseconds of the system's clock.
+    /// The start and end, in nanoseconds of the system clock.
     var begin: UInt64
     var end: UInt64
     var steps: [CallStep] = []
-    /// Where the call's trace can be found, if it has one.
+    /// The ID of the request's trace, if it was sampled.
     var traceID: TraceID?
 
     var milliseconds: Double { Self.milliseconds(end > begin ? end - begin : 0) }
 
-    /// To the microsecond: nobody reads more.
+    /// Converts nanoseconds to milliseconds, truncated to microsecond precision.
     static func milliseconds(_ nanoseconds: UInt64) -> Double {
         Double(nanoseconds / 1_000) / 1_000
     }

@@ -1,15 +1,16 @@
 import EtcdWire
 import JSONCoding
 
-/// What a call asked for, in a few words for people who read logs and traces. Keys are named, values
-/// never: they may be secrets.
+/// Summarizes a request for logs and traces. A summary includes keys but never values, which may be
+/// secrets.
 enum RequestText {
-    /// Keys that a transaction's text names.
+    /// The maximum number of keys listed for a transaction.
     private static let maxKeys = 3
-    /// Bytes of a key that are shown.
+    /// Longer keys are truncated to this many bytes.
     private static let maxKeyBytes = 200
 
-    /// - Parameter message: the call's message, or its beginning: what is cut off isn't told.
+    /// - Parameter message: The request message. If it is truncated, the missing fields are
+    ///   omitted.
     static func text(of method: RPCMethod, _ message: [UInt8]) -> String {
         switch method {
         case .range, .deleteRange: range(message[...]) ?? ""
@@ -19,7 +20,7 @@ enum RequestText {
             number(message, field: method == .leaseGrant ? 2 : 1).map {
                 "lease \(String($0, radix: 16))"
             } ?? ""
-        // Their callers leave nothing but this name in the message.
+        // The handlers of these requests strip everything but the name from the message.
         case .authenticate, .authUserAdd, .authUserGet, .authUserDelete, .authUserChangePassword,
             .authUserGrantRole, .authUserRevokeRole, .authRoleAdd, .authRoleGet, .authRoleDelete,
             .authRoleGrantPermission, .authRoleRevokePermission:
@@ -37,20 +38,20 @@ enum RequestText {
         guard let key = bytes(message, field: 1) else { return nil }
         guard let end = bytes(message, field: 2), !end.isEmpty else { return quoted(key) }
         if end == [0], key == [0] { return "all keys" }
-        return end == [0] ? "\(quoted(key)) and all behind it" : "\(quoted(key)) to \(quoted(end))"
+        return end == [0] ? "\(quoted(key)) and all later keys" : "\(quoted(key)) to \(quoted(end))"
     }
 
     private static func key(_ message: ArraySlice<UInt8>, field: UInt32) -> String? {
         bytes(message, field: field).map(quoted)
     }
 
-    /// The keys of its operations, of both branches: they say what it is about.
+    /// Lists the keys of the operations in both branches of a transaction.
     private static func txn(_ message: [UInt8]) -> String {
         var keys: [String] = []
         visit(message[...]) { number, operation in
             guard number == 2 || number == 3 else { return }
             visit(operation) { kind, request in
-                // A transaction in it begins with a comparison.
+                // Skip nested transactions, whose first field is a comparison and not a key.
                 guard kind < 4 else { return }
                 if let key = key(request, field: 1), !keys.contains(key) { keys.append(key) }
             }
@@ -58,7 +59,7 @@ enum RequestText {
         return keys.prefix(maxKeys).joined(separator: ", ") + (keys.count > maxKeys ? " …" : "")
     }
 
-    // MARK: - Reading what may be cut off
+    // MARK: - Parsing truncated messages
 
     private static func bytes(_ message: ArraySlice<UInt8>, field: UInt32) -> ArraySlice<UInt8>? {
         var found: ArraySlice<UInt8>?
@@ -66,7 +67,7 @@ enum RequestText {
         return found
     }
 
-    /// Calls `body` with each field that has bytes; of the last one there may be only the beginning.
+    /// Calls `body` with each length-delimited field. The last one may be truncated.
     private static func visit(
         _ message: ArraySlice<UInt8>, _ body: (UInt32, ArraySlice<UInt8>) -> Void
     ) {

@@ -1,16 +1,16 @@
 import RaftCore
 
-/// Which trace a call belongs to, and the span that caused it (W3C Trace Context).
+/// The trace that a request belongs to, and its parent span (W3C Trace Context).
 struct TraceParent: Equatable, Sendable {
     var traceID: TraceID
     var spanID: UInt64
-    /// Whether whoever called records its own part.
+    /// Whether the client records its own span.
     var isSampled: Bool
 
-    /// Reads the header `traceparent`; nil if it means nothing.
+    /// Parses a `traceparent` header. Returns nil if it is invalid.
     init?(_ text: String) {
         let bytes = Array(text.utf8)
-        // A later version may have more behind a dash.
+        // A later version of the format may append fields after a dash.
         guard bytes.count == 55 || bytes.count > 55 && bytes[55] == UInt8(ascii: "-"),
             bytes[2] == UInt8(ascii: "-"), bytes[35] == UInt8(ascii: "-"),
             bytes[52] == UInt8(ascii: "-"),
@@ -26,7 +26,7 @@ struct TraceParent: Equatable, Sendable {
         isSampled = flags & 1 == 1
     }
 
-    /// Small letters only, as the standard says.
+    /// Parses hexadecimal digits, which the standard requires to be lower case.
     private static func number(_ digits: ArraySlice<UInt8>) -> UInt64? {
         var number: UInt64 = 0
         for digit in digits {
@@ -42,7 +42,7 @@ struct TraceParent: Equatable, Sendable {
     }
 }
 
-/// Names a trace; never zero.
+/// A 128-bit trace ID, which is never zero.
 struct TraceID: Equatable, Sendable, CustomStringConvertible {
     var high: UInt64
     var low: UInt64
@@ -56,23 +56,23 @@ extension UInt64 {
         stride(from: 56, through: 0, by: -8).map { UInt8(truncatingIfNeeded: self >> UInt64($0)) }
     }
 
-    /// In hexadecimal, with zeros in front.
+    /// The value as 16 hexadecimal digits, padded with zeros.
     var sixteenDigits: String {
         let digits = String(self, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }
 
-/// Decides which calls are recorded (`OTEL_TRACES_SAMPLER`).
+/// Decides which requests are traced (`OTEL_TRACES_SAMPLER`).
 struct TraceSampler: Equatable, Sendable {
-    /// Which share of traces that begin here; 1 for all.
+    /// The fraction of traces to sample, from 0 to 1.
     var share: Double
-    /// Whether the caller's decision counts where there is one.
+    /// Whether the parent's sampling decision takes precedence, if there is a parent.
     var heedsParent: Bool
 
     func samples(_ traceID: TraceID, _ parent: TraceParent?) -> Bool {
         if heedsParent, let parent { return parent.isSampled }
-        // By the id, so that all who record a part of a trace decide alike.
+        // The decision depends only on the ID, so that all participants in a trace agree.
         return Double(traceID.low >> 8) < share * Double(UInt64(1) << 56)
     }
 }

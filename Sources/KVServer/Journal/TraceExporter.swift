@@ -6,18 +6,19 @@ import SecureTransport
 import ServiceProcess
 import SocketTransport
 
-/// Sends recorded calls to a collector over HTTP, on a thread of its own.
+/// Sends spans to a collector over HTTP, on a separate thread.
 ///
-/// `@unchecked Sendable`: what changes is touched on that thread only.
+/// `@unchecked Sendable`: mutable state is accessed only on that thread.
 final class TraceExporter: @unchecked Sendable {
-    /// Why a batch wasn't taken.
+    /// The reason why an export failed.
     struct Failure: Error {
         var reason: String
-        /// How long the collector wants to be left alone; nil if trying again is of no use.
+        /// The minimum delay before a retry; nil if the failure is not retryable.
         var pause: TimeAmount?
     }
 
-    /// Tries of one batch. The pauses between them double; together they stay under half a minute.
+    /// The maximum attempts per batch. The backoff doubles each time and totals under half a
+    /// minute.
     private static let maxTries = 5
     private static let firstPause = TimeAmount.seconds(1)
     private static let longestPause = TimeAmount.seconds(30)
@@ -25,18 +26,18 @@ final class TraceExporter: @unchecked Sendable {
     private let settings: TraceSettings
     private let loop: SocketLoop
     private let logger: Logger
-    /// Made when it is first needed: files that can't be read cost spans, and no more.
+    /// Loaded on first use, so that unreadable TLS files only cause spans to be dropped.
     private var tls: TLSSource?
     private var isFailing = false
 
-    /// Starts the thread.
+    /// Creates the exporter and starts its thread.
     init(_ settings: TraceSettings, logger: Logger) {
         self.settings = settings
         self.logger = logger
         loop = SocketLoop(idlePolling: .zero)
     }
 
-    /// Sends calls; gives back how many spans the collector didn't want.
+    /// Exports the spans of these requests, and returns the number that the collector rejected.
     func export(_ calls: [TracedCall]) -> EventLoopFuture<UInt64> {
         let promise = loop.makePromise(of: UInt64.self)
         loop.execute { [self] in
@@ -60,7 +61,7 @@ final class TraceExporter: @unchecked Sendable {
                 guard tries < Self.maxTries, let wanted = failure?.pause else {
                     return promise.fail(error)
                 }
-                // Members whose collector comes back don't all begin at once.
+                // Jitter keeps the members from all retrying at once when the collector recovers.
                 let usual = Self.firstPause.nanoseconds << (tries - 1)
                 let pause = max(.nanoseconds(usual / 100 * .random(in: 50...150)), wanted)
                 loop.scheduleTask(in: min(pause, Self.longestPause)) { [self] in
@@ -81,30 +82,30 @@ final class TraceExporter: @unchecked Sendable {
         }
     }
 
-    /// One line when it begins to fail, and one when it works again.
+    /// Logs one line when exports start to fail, and one when they recover.
     private func tell(_ reason: String?) {
         defer { isFailing = reason != nil }
         let metadata: Logger.Metadata = ["collector": "\(settings.host):\(settings.port)"]
         if let reason, !isFailing {
             logger.warning(
-                "the trace collector doesn't take spans; those that find no room are dropped",
+                "cannot export spans to the trace collector; dropping them when the queue is full",
                 metadata: metadata.merging(["cause": "\(reason)"]) { $1 })
         } else if reason == nil, isFailing {
-            logger.notice("the trace collector takes spans again", metadata: metadata)
+            logger.notice("the trace collector accepts spans again", metadata: metadata)
         }
     }
 }
 
-/// One request to a collector, over a connection of its own: there is one every few seconds.
+/// One export request. Each uses a new connection, because exports are seconds apart.
 ///
 /// `@unchecked Sendable`: used on the exporter's event loop only.
 private final class CollectorCall: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = HTTPClientResponsePart
     typealias OutboundOut = HTTPClientRequestPart
 
-    /// Of an answer more isn't read.
+    /// The response body is truncated at about this size.
     private static let maxAnswerBytes = 64 << 10
-    /// Statuses after which the specification wants another try.
+    /// The HTTP statuses that the OTLP specification defines as retryable.
     private static let passingStatuses: Set<UInt> = [429, 502, 503, 504]
 
     private let body: [UInt8]
@@ -162,7 +163,7 @@ private final class CollectorCall: ChannelInboundHandler, @unchecked Sendable {
         context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
         let channel = context.channel
         limit = context.eventLoop.scheduleTask(in: settings.timeout) { [self] in
-            fail("no answer in \(settings.timeout.nanoseconds / 1_000_000) ms")
+            fail("no response within \(settings.timeout.nanoseconds / 1_000_000) ms")
             channel.close(promise: nil)
         }
     }
@@ -186,7 +187,7 @@ private final class CollectorCall: ChannelInboundHandler, @unchecked Sendable {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        fail("the connection ended without an answer")
+        fail("the connection closed without a response")
         context.fireChannelInactive()
     }
 
@@ -196,9 +197,11 @@ private final class CollectorCall: ChannelInboundHandler, @unchecked Sendable {
             promise.succeed(CollectorAnswer.rejectedSpans(answer, settings.encoding))
         } else if Self.passingStatuses.contains(head.status.code) {
             let seconds = head.headers.first(name: "retry-after").flatMap(Int64.init) ?? 0
-            fail("it answers \(head.status)", pause: .seconds(min(max(seconds, 0), 3_600)))
+            fail(
+                "the collector responded with \(head.status)",
+                pause: .seconds(min(max(seconds, 0), 3_600)))
         } else {
-            fail("it answers \(head.status)", pause: nil)
+            fail("the collector responded with \(head.status)", pause: nil)
         }
     }
 

@@ -1,15 +1,15 @@
 import EtcdWire
 import JSONCoding
 
-/// What is sent to a collector: OTLP's `ExportTraceServiceRequest`.
+/// Encodes a batch of spans as OTLP's `ExportTraceServiceRequest`.
 struct TraceRequest {
     private static let scope = (name: "martlet", version: Version.martlet)
-    /// Of a span's status.
+    /// OTLP's span status code for an error.
     private static let errorStatus: UInt64 = 2
 
     var resource: [NamedText]
     var spans: [TracedCall.Span]
-    /// What to add to the system's clock for nanoseconds since 1970.
+    /// The offset from the system clock to nanoseconds since 1970.
     var clockOffset: UInt64
 
     func body(_ encoding: TraceSettings.Encoding) -> [UInt8] {
@@ -81,7 +81,7 @@ struct TraceRequest {
 
     // MARK: - JSON
 
-    /// Ids in hexadecimal, and large numbers as texts.
+    /// OTLP's JSON encoding, with IDs in hexadecimal and 64-bit integers as strings.
     private var json: JSON {
         let resource = resource.map { Self.json($0.name, .text($0.text)) }
         let scope = JSON.object([

@@ -3,45 +3,46 @@ import NIOCore
 import SecureTransport
 import Settings
 
-/// A name with its value, as headers and attributes have them.
+/// A name and value of a header or attribute.
 struct NamedText: Equatable, Sendable {
     var name: String
     var text: String
 }
 
-/// Where traces go and which calls are traced, from OpenTelemetry's variables and etcd's flags.
+/// The collector and sampling settings, from OpenTelemetry's environment variables and etcd's
+/// flags.
 struct TraceSettings: Equatable, Sendable {
     enum Encoding: String, Sendable {
         case protobuf = "http/protobuf"
         case json = "http/json"
     }
 
-    /// `http://HOST:PORT/PATH`.
+    /// The collector's endpoint, `http://HOST:PORT/PATH`.
     var host = "localhost"
     var port = 4_318
     var path = "/v1/traces"
-    /// What is shown to a collector behind `https://`, and demanded of it; nil behind `http://`.
+    /// The TLS options for an `https://` collector; nil for `http://`.
     var tls: TLSOptions?
     var encoding = Encoding.protobuf
-    /// Sent along with every request.
+    /// Headers added to every export request.
     var headers: [NamedText] = []
-    /// How long the collector may take for an answer.
+    /// The timeout for the collector's response.
     var timeout = TimeAmount.seconds(10)
-    /// What is said of this member, as names and values.
+    /// The resource attributes that describe this member.
     var resource: [NamedText] = []
     var sampler = TraceSampler(share: 1, heedsParent: true)
-    /// How long spans are gathered before they are sent.
+    /// How long spans are batched before they are exported.
     var batchDelay = TimeAmount.seconds(5)
     var batchSpans = 512
     var maxQueuedSpans = 2_048
 }
 
-/// Reads those settings. What can't be understood is noted and passed over, as OpenTelemetry wants it: a
-/// member doesn't fail to start for its traces.
+/// Reads the trace settings. As OpenTelemetry requires, an invalid value produces a warning and is
+/// ignored, so tracing never prevents a member from starting.
 struct TraceSettingsReader {
     private let variables: [String: String]
     private(set) var notes: [String] = []
-    /// Nil if nothing is to be traced.
+    /// Nil if tracing is disabled.
     private(set) var settings: TraceSettings?
 
     init(_ given: GivenSettings, memberName: String) {
@@ -62,7 +63,7 @@ struct TraceSettingsReader {
 
     private subscript(name: String) -> String? { variables["OTEL_" + name] }
 
-    /// The variable for traces alone, else the one for all signals.
+    /// Returns the exporter variable for traces, or else the one for all signals.
     private func exporter(_ name: String) -> (name: String, text: String)? {
         for name in ["OTEL_EXPORTER_OTLP_TRACES_\(name)", "OTEL_EXPORTER_OTLP_\(name)"] {
             if let text = variables[name] { return (name, text) }
@@ -70,15 +71,16 @@ struct TraceSettingsReader {
         return nil
     }
 
-    /// OpenTelemetry's default would be a collector on this machine; a member that nobody told about one
-    /// doesn't look for it.
+    /// Returns whether tracing is enabled. OpenTelemetry defaults to a collector on localhost, but
+    /// a member traces only when it is configured to.
     private mutating func isWanted(_ given: GivenSettings) -> Bool {
         guard self["SDK_DISABLED"]?.lowercased() != "true" else { return false }
         switch self["TRACES_EXPORTER"]?.lowercased() {
         case "none": return false
         case "otlp": return true
         case let other?:
-            notes.append("OTEL_TRACES_EXPORTER is \"\(other)\": traces go out as otlp only")
+            notes.append(
+                "tracing is disabled: OTEL_TRACES_EXPORTER is \"\(other)\"; only otlp is supported")
             return false
         case nil:
             return exporter("ENDPOINT") != nil || given.truth("enable-distributed-tracing")
@@ -92,13 +94,13 @@ struct TraceSettingsReader {
         var text: String
         if let endpoint = exporter("ENDPOINT") {
             (source, text) = endpoint
-            // The one for all signals is a base, as the specification has it.
+            // The specification treats the endpoint for all signals as a base URL.
             if !source.contains("_TRACES_") {
                 while text.last == "/" { text.removeLast() }
                 text += settings.path
             }
         } else if let address = given.given("distributed-tracing-address") {
-            // Collectors take gRPC at 4317, which etcd speaks, and HTTP at 4318.
+            // etcd exports over gRPC, for which collectors use port 4317. HTTP uses 4318.
             let isGRPC = address.text.hasSuffix(":4317")
             text = (isGRPC ? address.text.dropLast(4) + "4318" : address.text) + settings.path
         } else {
@@ -117,7 +119,7 @@ struct TraceSettingsReader {
             return true
         } catch {
             notes.append(
-                "there will be no traces, because \(source) is \"\(text)\": \(error.reason)")
+                "tracing is disabled because \(source) is \"\(text)\": \(error.reason)")
             return false
         }
     }
@@ -135,7 +137,7 @@ struct TraceSettingsReader {
         case (nil, nil): break
         case (let one, let other):
             notes.append(
-                "\((one ?? other)!.setting) has no effect: a certificate and its key belong together"
+                "\((one ?? other)!.setting) has no effect; set both the client certificate and key"
             )
         }
         return options
@@ -144,7 +146,7 @@ struct TraceSettingsReader {
     private mutating func encoding() -> TraceSettings.Encoding {
         guard let (name, text) = exporter("PROTOCOL") else { return .protobuf }
         if let encoding = TraceSettings.Encoding(rawValue: text.lowercased()) { return encoding }
-        notes.append("\(name) is \"\(text)\": traces go over http/protobuf or http/json")
+        notes.append("\(name) is \"\(text)\"; only http/protobuf and http/json are supported")
         return .protobuf
     }
 
@@ -153,7 +155,7 @@ struct TraceSettingsReader {
         return pairs(text, of: name)
     }
 
-    /// `name=value,name=value`, with percent escapes.
+    /// Parses `name=value,name=value`, with percent escapes.
     private mutating func pairs(_ text: String, of name: String) -> [NamedText] {
         var pairs: [NamedText] = []
         for part in text.split(separator: ",") where !part.allSatisfy(\.isWhitespace) {
@@ -162,8 +164,8 @@ struct TraceSettingsReader {
             guard pair.count == 2, !pair[0].isEmpty,
                 pair.allSatisfy({ $0.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f } })
             else {
-                // Not its text: headers hold secrets.
-                notes.append("a part of \(name) isn't of the form name=value, and is left out")
+                // Do not log the entry, because headers may contain secrets.
+                notes.append("ignoring an entry of \(name) that is not of the form name=value")
                 continue
             }
             pairs.append(NamedText(name: pair[0], text: pair[1]))
@@ -207,7 +209,9 @@ struct TraceSettingsReader {
         case "always_off": return TraceSampler(share: 0, heedsParent: heedsParent)
         case "traceidratio": return TraceSampler(share: share(), heedsParent: heedsParent)
         default:
-            notes.append("OTEL_TRACES_SAMPLER is \"\(text)\", which is unknown; all are traced")
+            notes.append(
+                "OTEL_TRACES_SAMPLER has the unknown value \"\(text)\"; using parentbased_always_on"
+            )
             return TraceSampler(share: 1, heedsParent: true)
         }
     }
@@ -215,7 +219,7 @@ struct TraceSettingsReader {
     private mutating func share() -> Double {
         guard let text = self["TRACES_SAMPLER_ARG"] else { return 1 }
         if let share = Double(text), (0...1).contains(share) { return share }
-        notes.append("OTEL_TRACES_SAMPLER_ARG is \"\(text)\": write a share from 0 to 1")
+        notes.append("OTEL_TRACES_SAMPLER_ARG is \"\(text)\"; use a ratio from 0 to 1")
         return 1
     }
 
@@ -236,15 +240,15 @@ struct TraceSettingsReader {
         if let number = Int64(text), (1...86_400_000).contains(number) {
             return .milliseconds(number)
         }
-        notes.append("\(name) is \"\(text)\": write milliseconds, as in 5000")
+        notes.append("\(name) is \"\(text)\"; use a number of milliseconds, such as 5000")
         return nil
     }
 
-    /// At most a million: what is queued is memory.
+    /// Parses a span count, which is capped at a million because queued spans use memory.
     private mutating func count(_ name: String) -> Int? {
         guard let text = self[name] else { return nil }
         if let number = Int(text), (1...1_000_000).contains(number) { return number }
-        notes.append("OTEL_\(name) is \"\(text)\": write a number from 1 to 1000000")
+        notes.append("OTEL_\(name) is \"\(text)\"; use a number from 1 to 1000000")
         return nil
     }
 }

@@ -1,25 +1,25 @@
 import EtcdWire
 
-/// A call that was recorded: one span for it, and one in it for each step.
+/// A traced request, which has one span for the request and a child span for each step.
 struct TracedCall: Sendable {
-    /// Kinds of OpenTelemetry's.
+    /// OpenTelemetry's span kinds.
     enum Kind: UInt64 {
         case `internal` = 1
         case server = 2
     }
 
-    /// A span as a collector gets it.
+    /// A span as it is exported to the collector.
     struct Span {
         var traceID: TraceID
         var spanID: UInt64
         var parentID: UInt64?
         var name: String
         var kind: Kind
-        /// In nanoseconds of the system's clock.
+        /// The start and end, in nanoseconds of the system clock.
         var begin: UInt64
         var end: UInt64
         var attributes: [(name: String, value: AttributeValue)]
-        /// What went wrong; nil if nothing did.
+        /// The error message, if the server was at fault.
         var error: String?
     }
 
@@ -58,7 +58,7 @@ struct TracedCall: Sendable {
 }
 
 extension GRPCStatusCode {
-    /// Whether a server that answers so has a problem, rather than its client.
+    /// Whether the code indicates a problem of the server rather than of the client.
     var isServersFault: Bool {
         switch self {
         case .unknown, .deadlineExceeded, .unimplemented, .internal, .unavailable, .dataLoss: true

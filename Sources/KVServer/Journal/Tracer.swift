@@ -1,19 +1,20 @@
 import NIOCore
 import RaftCore
 
-/// A call that is being recorded.
+/// The span of a traced request that is still in progress.
 struct OpenSpan: Sendable {
     var traceID: TraceID
     var spanID: UInt64
-    /// The span that caused it; nil if the trace begins here.
+    /// The parent span; nil if the trace begins with this request.
     var parentID: UInt64?
-    /// In nanoseconds of the system's clock.
+    /// The start, in nanoseconds of the system clock.
     var begin: UInt64
 }
 
-/// Records calls for a trace collector: decides which, and gathers them until they are sent.
+/// Samples requests for tracing and batches their spans for export.
 ///
-/// What it can't hold is dropped and counted: a collector that is away costs nobody anything else.
+/// Spans that do not fit in the queue are dropped and counted, so an unreachable collector does not
+/// affect clients.
 ///
 /// `@unchecked Sendable`: used on the member's event loop only.
 final class Tracer: @unchecked Sendable {
@@ -22,7 +23,7 @@ final class Tracer: @unchecked Sendable {
     private let exporter: TraceExporter
     private var random: RandomStream
     private var gathered: [TracedCall] = []
-    /// Spans that have gathered, and those handed to the exporter that it hasn't settled.
+    /// The number of spans in the current batch, and in exports that have not completed.
     private var gatheredSpans = 0
     private var exportingSpans = 0
     private var flush: Scheduled<Void>?
@@ -36,9 +37,9 @@ final class Tracer: @unchecked Sendable {
         random = RandomStream(seed: seed)
     }
 
-    /// A call begins; nil if it isn't to be recorded.
+    /// Opens a span for a request. Returns nil if the request is not sampled.
     ///
-    /// - Parameter parent: the call's header `traceparent`.
+    /// - Parameter parent: The request's `traceparent` header.
     func begin(parent text: String?) -> OpenSpan? {
         let parent = text.flatMap(TraceParent.init)
         let traceID = parent?.traceID ?? TraceID(high: random.next(), low: random.next() | 1)
@@ -48,7 +49,7 @@ final class Tracer: @unchecked Sendable {
             begin: NIODeadline.now().uptimeNanoseconds)
     }
 
-    /// A recorded call has ended.
+    /// Closes a request's span and adds it to the batch.
     func end(_ call: EndedCall, _ span: OpenSpan) {
         let spanCount = 1 + call.steps.count
         guard gatheredSpans + exportingSpans + spanCount <= settings.maxQueuedSpans else {
@@ -65,7 +66,7 @@ final class Tracer: @unchecked Sendable {
         }
     }
 
-    /// Sends what has gathered.
+    /// Exports the current batch.
     func export() {
         flush?.cancel()
         flush = nil

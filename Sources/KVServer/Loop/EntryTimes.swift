@@ -1,10 +1,10 @@
 import RaftCore
 import Replica
 
-/// When entries came into this member's log, were on its disk, committed and applied.
+/// Records when entries were appended to this member's log, synced, committed and applied.
 ///
-/// A line for each turn of the loop in which something moved. What lies longer ago is known less
-/// precisely.
+/// It takes one sample in each turn of the loop that makes progress. Older samples are thinned out,
+/// so older times are less precise.
 struct EntryTimes {
     private struct Line {
         var nanoseconds: UInt64
@@ -12,20 +12,20 @@ struct EntryTimes {
     }
 
     static let capacity = 1_024
-    /// What lies so many seconds ago is known to the second.
+    /// Times are precise to their age divided by this number.
     private static let precision: UInt64 = 16
 
     private var lines: [Line] = []
 
-    /// - Parameter nanoseconds: of the system's clock.
+    /// - Parameter nanoseconds: The current time of the system clock.
     mutating func note(_ progress: LogProgress, at nanoseconds: UInt64) {
         if let last = lines.last, last.progress == progress { return }
         if lines.count == Self.capacity { thinOut(now: nanoseconds) }
         lines.append(Line(nanoseconds: nanoseconds, progress: progress))
     }
 
-    /// Leaves out lines that stand closer together than a part of their age, so that there are about as
-    /// many of the last millisecond as of the last hour before this one.
+    /// Drops samples that are closer together than a fraction of their age, which spaces them
+    /// logarithmically.
     private mutating func thinOut(now: UInt64) {
         var kept = [lines[0]]
         kept.reserveCapacity(Self.capacity)
@@ -33,12 +33,14 @@ struct EntryTimes {
             let gap = line.nanoseconds - kept[kept.count - 1].nanoseconds
             if gap >= (now - line.nanoseconds) / Self.precision { kept.append(line) }
         }
-        // Those of a century are 600.
-        precondition(kept.count < Self.capacity, "times are spread by their logarithm")
+        // Even a century of samples thins out to 600.
+        precondition(
+            kept.count < Self.capacity, "thinning must reduce the samples below the capacity")
         lines = kept
     }
 
-    /// When an entry had come so far; nil if it hasn't, or if that was before anything is known.
+    /// Returns when an entry reached a stage, or nil if it has not or did so before the first
+    /// sample.
     func time(
         _ index: LogIndex, _ stage: (LogProgress) -> LogIndex
     ) -> UInt64? {

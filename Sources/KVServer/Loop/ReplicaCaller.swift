@@ -3,50 +3,51 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Who calls the replica and is given the answer, once, on the loop. The tag is the caller's own: it
-/// comes back as it went.
+/// Receives the outcome of a replica request, once, on the event loop. The tag is returned
+/// unchanged.
 ///
-/// The loop holds the caller until then; one whose client is gone cancels the call.
+/// The loop retains the caller until then. A caller whose client has disconnected must cancel the
+/// request.
 protocol ReplicaCaller: AnyObject {
-    /// The call's answer.
+    /// Delivers the response.
     func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast)
-    /// The call can't be answered.
+    /// Delivers the request's failure.
     func failed(_ tag: UInt64, _ failure: RequestFailure, _ past: CallPast)
 }
 
-/// What became of a call until its end, for who keeps a journal.
+/// The details of a request that are needed to log and trace it.
 struct CallPast {
-    /// The call's message, or the beginning of a large one.
+    /// The request message, truncated if it is large.
     var request: [UInt8]
-    /// Who called; nil for nobody.
+    /// The request's principal; nil if it is anonymous.
     var principal: Principal?
     var wait = Answer.Wait.none
 }
 
 /// A caller that reads a large range itself, in steps. The others get the whole response.
 protocol RangeStreamingCaller: ReplicaCaller {
-    /// The call's answer is a range too large to be read at once; it begins at this view.
+    /// Delivers a range that is too large to read at once, with the view to start reading from.
     func answered(_ tag: UInt64, with range: PendingRange, _ past: CallPast)
 }
 
-/// A range that is still to be read, in steps.
+/// A large range that has yet to be read in steps.
 struct PendingRange {
     var request: RequestID
     var range: LargeResponse
     var view: StoreView
-    /// How long its client waits; nil if it didn't say.
+    /// The client's timeout; nil if it set none.
     var timeoutMicroseconds: Microseconds?
 }
 
-/// Who hears what happens on a watch stream.
+/// Receives the output of a watch stream.
 protocol ReplicaWatcher: AnyObject {
-    /// A message for the stream's client.
+    /// Delivers a message for the stream's client.
     func watched(_ message: WatchMessage)
-    /// The stream's client broke the protocol; nothing follows.
+    /// Ends the stream with an error, for example after a protocol violation by the client.
     func watchFailed(_ error: EtcdError)
 }
 
-/// Takes one answer, for callers that make few calls.
+/// Adapts a closure to `ReplicaCaller`, for infrequent requests.
 final class AnswerCallback: ReplicaCaller {
     private let take: (Result<[UInt8], RequestFailure>) -> Void
 

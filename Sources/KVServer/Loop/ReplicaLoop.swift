@@ -7,27 +7,27 @@ import RaftCore
 import Replica
 import ServiceProcess
 
-/// Runs a replica on an event loop: gives it time, carries out its effects.
+/// Runs a replica on an event loop: supplies it with events and the time, and executes its effects.
 ///
 /// Everything here happens on that loop. `@unchecked Sendable`: other threads hold a reference only
-/// to hop onto the loop with it; each entry point checks that it is there.
+/// to hop onto the loop, and each entry point checks that it runs there.
 final class ReplicaLoop: @unchecked Sendable {
-    /// Who is told what concerns no single call.
+    /// Callbacks for events that concern no single request.
     struct Outlets {
         var leaderChanged: (MemberID?) -> Void
-        /// Everything of this turn has been handed out: send it.
+        /// Called when all responses of this turn have been delivered and can be flushed.
         var turnEnded: () -> Void
     }
 
-    /// A call that is under way.
+    /// A request in progress.
     private struct Call {
         let caller: any ReplicaCaller
         let tag: UInt64
         let timeoutMicroseconds: Microseconds?
-        /// The message, or its beginning.
+        /// The request message, truncated if it is large.
         let request: [UInt8]
         let principal: Principal?
-        /// Who is charged for it, and how much; nil for the server's own requests.
+        /// The account charged `cost` for the request; nil for the server's own requests.
         let account: ClientAccount?
         let cost: Int
 
@@ -36,7 +36,7 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// Of a larger message only `keptRequestBytes` stay until the answer.
+    /// For a larger message, only the first `keptRequestBytes` are retained for logging.
     private static let wholeRequestBytes = 4 << 10
     private static let keptRequestBytes = 512
 
@@ -44,13 +44,14 @@ final class ReplicaLoop: @unchecked Sendable {
     @exclusivity(unchecked) private var replica: Replica
     private let peers: PeerNetwork
     private let logWriter: LogWriter
-    /// Prepares segments, reads entries back and pieces of snapshots: short work that the log may wait
+    /// Prepares segments and reads entries and snapshot chunks: short work that the log may wait
     /// for.
     private let backgroundDisk: DiskThread
-    /// Writes, loads and removes snapshots: long work that nothing else may stand behind.
+    /// Writes, loads and removes snapshots: long work that must not delay anything else.
     private let snapshotDisk: DiskThread
     private let audit: AuditLog?
-    /// Applies large entries, frees replaced stores and reads long queues; started by the first job.
+    /// Applies large entries, frees replaced stores and reads long queues; started by the first
+    /// job.
     private lazy var storeThread: WorkThread<Void> = WorkThread(makeState: {})
     private let logger: Logger
     private let stop: (ReplicaFailure) -> Void
@@ -58,22 +59,23 @@ final class ReplicaLoop: @unchecked Sendable {
 
     @exclusivity(unchecked) private var requests: [ClientRequest] = []
     @exclusivity(unchecked) private var events: [ReplicaEvent] = []
-    /// The array that `events` changes places with while its events are handled.
+    /// Swapped with `events` while they are handled, to reuse both buffers.
     @exclusivity(unchecked) private var spareEvents: [ReplicaEvent] = []
     @exclusivity(unchecked) private var isTurnScheduled = false
     @exclusivity(unchecked) private var effects: [ReplicaEffect] = []
-    /// The array that `effects` changes places with while its effects are carried out.
+    /// Swapped with `effects` while they are executed, to reuse both buffers.
     @exclusivity(unchecked) private var spareEffects: [ReplicaEffect] = []
-    /// Those of this turn.
+    /// The disk operations of this turn.
     @exclusivity(unchecked) private var diskOperations: [DiskOperation] = []
-    /// Whether a call was cancelled since the last turn.
+    /// Whether a request was cancelled since the last turn.
     @exclusivity(unchecked) private var hasCancellations: Bool = false
     private var knownLeader: MemberID?
-    /// What clients called; whoever serves them counts.
+    /// Request counters, which the request handlers update.
     let callCounts = CallCounts()
-    /// How often there was a leader that wasn't known before.
+    /// The number of leader changes that this member has seen.
     private(set) var leaderChangeCount: UInt64 = 0
-    /// Whether the last snapshot found no room: the tries that follow aren't told one by one.
+    /// Whether the last snapshot failed for lack of disk space. Its retries are not logged
+    /// individually.
     private var hasNoRoomForSnapshots = false
     @exclusivity(unchecked) private var entryTimes = EntryTimes()
     private var lag: ReplicationLag = ReplicationLag()
@@ -86,7 +88,8 @@ final class ReplicaLoop: @unchecked Sendable {
     @exclusivity(unchecked) private var calls = NumberedRing<Call>(firstNumber: 1)
     private var watchers: [WatchStreamID: any ReplicaWatcher] = [:]
     private var nextWatchStreamID: WatchStreamID = 1
-    /// Between two of these the clock on the wall is taken to go like this process's own.
+    /// When to read the wall clock next. Between readings it is assumed to advance with the
+    /// monotonic clock.
     @exclusivity(unchecked) private var nextLookAtWall: Microseconds = 0
     private static let wallLookMicroseconds: Microseconds = 1_000_000
 
@@ -129,19 +132,19 @@ final class ReplicaLoop: @unchecked Sendable {
 
     var status: MemberStatus { replica.status }
 
-    /// What is on record of a member's data directory.
+    /// Returns the cluster's record of a member's data directory.
     func directoryRecord(of member: MemberID) -> DirectoryRecord? {
         replica.directoryRecord(of: member)
     }
 
-    /// The data directory that a member is known with; empty if it never ran.
+    /// Returns the recorded ID of a member's data directory; empty if the member has never run.
     func directoryID(of member: MemberID) -> [UInt8] { replica.directoryID(of: member) }
 
     var placement: MemberPlacement { replica.placement }
 
     func placement(of peer: MemberID) -> MemberPlacement? { replica.placement(of: peer) }
 
-    /// How far each peer is behind; empty unless this member leads.
+    /// The replication lag of each peer; empty unless this member is the leader.
     var peerLags: [MemberID: ReplicationLag.Lag] {
         let (commitIndex, time): (LogIndex, Microseconds) = (replica.commitIndex, now)
         return Dictionary(uniqueKeysWithValues: replica.peerMatches).mapValues {
@@ -161,15 +164,17 @@ final class ReplicaLoop: @unchecked Sendable {
         return try session.step(input, replica: &replica, disk: &disk, now: time)
     }
 
-    /// Users and roles, as this member knows them.
+    /// This member's current users and roles.
     var auth: AuthState { replica.auth }
 
-    /// Why a caller isn't answered from what this member has; nil if they are.
+    /// Authorizes a request against this member's state. Returns the error, or nil if it is
+    /// allowed.
     func refusal(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
         replica.isAuthEnabled ? replica.refusal(of: principal, needsRoot: needsRoot) : nil
     }
 
-    /// Why a caller may not write what a transaction does, as far as this member knows; nil if they may.
+    /// Authorizes a transaction's writes against this member's state. Returns the error, or nil if
+    /// they are allowed.
     private func refusal(of principal: Principal?, writing transaction: TxnRequest) -> EtcdError? {
         if let refusal = refusal(of: principal, needsRoot: false) { return refusal }
         return replica.allows(transaction, to: principal) ? nil : .permissionDenied
@@ -177,26 +182,27 @@ final class ReplicaLoop: @unchecked Sendable {
 
     func watcherCount(on stream: WatchStreamID) -> Int { replica.watcherCount(on: stream) }
 
-    /// The present state of the map.
+    /// Returns a view of the map's current state.
     func view() -> StoreView { replica.view() }
 
-    /// The present state, ready to be written to a file for a client.
+    /// Returns a job that writes the current state to a file for a client.
     func snapshotJob() -> SnapshotJob { replica.snapshotJob(isForClient: true) }
 
-    /// Runs disk work that may take long.
+    /// Runs slow disk work on the snapshot thread.
     func inBackground(_ work: @escaping DiskThread.Work) { snapshotDisk.submit(work) }
 
     // MARK: - Events
 
-    /// Calls that are under way.
+    /// The number of requests in progress.
     var callCount: Int { calls.count }
 
-    /// Calls the replica; `caller` gets the answer. All calls of one turn of the loop make one batch.
+    /// Submits a request to the replica, and delivers the outcome to `caller`. All requests of one
+    /// turn of the loop form one batch.
     ///
     /// - Parameters:
-    ///   - origin: where the caller is, as `EntryExtras` has it. It is written down while users count, and with
-    ///     changes that are kept.
-    ///   - note: what else the entry says of the change.
+    ///   - origin: The client's address, encoded as `EntryExtras`. It is recorded when
+    ///     authentication is enabled, and for changes that go into the change history.
+    ///   - note: Further encoded `EntryExtras`, such as the reason for the change.
     @discardableResult
     func call(
         _ kind: ClientRequest.Kind, _ body: [UInt8], by principal: Principal? = nil,
@@ -246,7 +252,8 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// Says which values would be refused if the caller wrote them, by the rules that this member knows.
+    /// Checks values against this member's validation rules without writing them, and responds with
+    /// the failures.
     func checkValues(_ message: [UInt8], for call: WaitingCall) {
         do throws(EtcdError) {
             let values = try ValueCheckRequest(message)
@@ -257,7 +264,7 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// Gives a call up whose answer nobody waits for; nil if it has been answered.
+    /// Cancels a request. Returns nil if it has already completed.
     @discardableResult
     func cancel(_ request: RequestID) -> (tag: UInt64, past: CallPast)? {
         guard let call = removeCall(request) else { return nil }
@@ -267,7 +274,7 @@ final class ReplicaLoop: @unchecked Sendable {
         return (call.tag, call.past())
     }
 
-    /// What a call's time went to; times are nanoseconds of the system's clock.
+    /// Splits a request's duration into steps. Times are in nanoseconds of the system clock.
     func steps(of wait: Answer.Wait, from begin: UInt64, to end: UInt64) -> [CallStep] {
         entryTimes.steps(
             of: wait, from: begin, to: end, loopBegan: started.uptimeNanoseconds)
@@ -280,12 +287,12 @@ final class ReplicaLoop: @unchecked Sendable {
         return nextWatchStreamID
     }
 
-    /// Ends a watch stream.
+    /// Closes a watch stream.
     func closeWatch(_ stream: WatchStreamID) {
         if watchers.removeValue(forKey: stream) != nil { submit(.watchClosed(stream)) }
     }
 
-    /// Takes any other event; it is handled at the end of this turn of the loop.
+    /// Queues an event, which is handled at the end of this turn of the loop.
     func submit(_ event: consuming ReplicaEvent) {
         loop.preconditionInEventLoop()
         events.append(event)
@@ -325,7 +332,7 @@ final class ReplicaLoop: @unchecked Sendable {
         armTimer()
     }
 
-    /// Takes over the rules for values as they are now.
+    /// Passes the current validation rules to the validator.
     private func readRules() {
         reservedKeysState = replica.reservedKeysState
         valueDesk.take(replica.storedRules())
@@ -354,7 +361,7 @@ final class ReplicaLoop: @unchecked Sendable {
                 commitIndex: replica.commitIndex, matches: replica.peerMatches.map(\.match),
                 now: time)
         }
-        // A timer that was armed for a deadline which has moved finds nothing due.
+        // If the deadline has moved since the timer was armed, the replica finds nothing due.
         submit(.timer)
     }
 
@@ -366,7 +373,8 @@ final class ReplicaLoop: @unchecked Sendable {
             for effect in spareEffects { carryOut(effect) }
             spareEffects.removeAll(keepingCapacity: true)
         }
-        // What a peer has yet to write comes first, then what this disk has, and then who only waits.
+        // Send to peers first, because they still have to write. Then start the local disk, and
+        // respond to clients last.
         peers.flush()
         if !diskOperations.isEmpty {
             for operation in diskOperations { perform(operation) }
@@ -410,9 +418,9 @@ final class ReplicaLoop: @unchecked Sendable {
             watcher?.watchFailed(error)
         case .doubtChanged(let reason):
             if let reason {
-                logger.critical("this member serves nothing: \(reason)")
+                logger.critical("this member has stopped serving requests: \(reason)")
             } else {
-                logger.notice("this member's data is in order again, and it serves")
+                logger.notice("this member's data is consistent again; serving requests")
             }
         case .writeSnapshot(let job): write(job)
         case .runStoreJob(let job):
@@ -429,15 +437,15 @@ final class ReplicaLoop: @unchecked Sendable {
                 metadata: ["to": "\(String(target, radix: 16))"])
         case .validate(let request): validate(request)
         case .checkAgain(var request):
-            // By now the rules have been read.
+            // The current validation rules have been loaded by now.
             guard let call = calls[request.id] else { return }
             request.client = call.account?.id ?? 0
             submit(request)
         case .diskStalled(true):
             logger.error(
                 """
-                the disk is stalled: a write to the log has taken longer than the election timeout; \
-                this member is not ready, and hands leadership over if it can; check the disk
+                the disk is stalled: a log write has taken longer than the election timeout; \
+                this member is not ready and transfers leadership if it can; check the disk
                 """)
         case .diskStalled(false): logger.notice("the disk is no longer stalled")
         case .membersChanged:
@@ -449,8 +457,8 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    /// For the server's own requests, which may visit many keys but return few: those of a long
-    /// queue for a lock.
+    /// Reads a large range off the loop for one of the server's own requests. These may visit many
+    /// keys but return few, as for a long lock queue.
     private func readAside(_ range: LargeResponse, on view: StoreView, for request: RequestID) {
         guard calls[request] != nil else { return }
         storeThread.submit { _ in
@@ -502,13 +510,13 @@ final class ReplicaLoop: @unchecked Sendable {
             logger.info(
                 "snapshot written", metadata: ["index": "\(index)", "bytes": "\(byteCount)"])
         case .failed(_, let error):
-            // With any other error the member stops, and says why.
+            // Any other error stops the member, which logs it then.
             guard error.kind == .noSpace, !hasNoRoomForSnapshots else { return }
             hasNoRoomForSnapshots = true
             logger.warning(
                 """
-                the disk has no room for a snapshot; it is tried again, and the log grows until then: \
-                free space on the disk
+                not enough disk space for a snapshot; the log grows until a retry succeeds; \
+                free disk space
                 """, metadata: ["cause": "\(error)"])
         }
     }
@@ -520,18 +528,19 @@ final class ReplicaLoop: @unchecked Sendable {
         ]
         switch compaction.reason {
         case .retention:
-            logger.info("compacting what is older than the retention", metadata: metadata)
+            logger.info("compacting revisions older than the retention", metadata: metadata)
         case .memory:
             logger.notice(
                 """
-                memory is short: compacting the older half of the history. Raise this member's memory \
-                limit to keep more
+                low on memory: compacting the older half of the revision history; raise this \
+                member's memory limit to retain more
                 """, metadata: metadata)
         case .space:
             logger.notice(
                 """
-                space is short: compacting the older half of the history. Set \
-                --auto-compaction-retention to keep less, or raise --quota-backend-bytes on all members
+                close to the space quota: compacting the older half of the revision history; set \
+                --auto-compaction-retention to retain less, or raise --quota-backend-bytes on all \
+                members
                 """, metadata: metadata)
         }
     }
@@ -540,15 +549,15 @@ final class ReplicaLoop: @unchecked Sendable {
         if let shortage {
             logger.error(
                 """
-                the disk is full: this member takes no more writes, offers leadership to the others \
-                and goes on by itself when there is room; free space on the disk
+                the disk is full: this member rejects writes and offers leadership to other \
+                members; free disk space, and it resumes automatically
                 """,
                 metadata: [
                     "member": "\(String(status.id, radix: 16))", "cause": "\(shortage)",
                 ])
         } else {
             logger.notice(
-                "there is room on the disk again: this member goes on",
+                "disk space is available again; this member accepts writes",
                 metadata: ["member": "\(String(status.id, radix: 16))"])
         }
     }

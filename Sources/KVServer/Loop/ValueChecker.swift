@@ -2,20 +2,20 @@ import EtcdWire
 import KVCore
 import ValueRules
 
-/// The compiled validation rules. Belongs to the thread that validates.
+/// The compiled validation rules. Use it only on the validation thread.
 struct ValueChecker {
-    /// Prefixes that may have a rule: all of them are read again when one changes.
+    /// The maximum number of rules. It is limited because all rules are reloaded when one changes.
     private static let maximumRules: Int = 1_000
 
     private var rules: RuleSet = RuleSet()
-    /// The rules by their text, so that a change compiles only what is new.
+    /// The compiled rules by their source text, so that a reload compiles only new rules.
     private var compiled: [[UInt8]: ValueRule] = [:]
-    /// When one of them changed last.
+    /// The revision of the most recent change to a rule.
     private(set) var revision: Int64 = 0
-    /// Counts the sets of stored rules that the event loop has seen.
+    /// Identifies the loaded set of rules. The event loop increments it for each new set.
     var generation: UInt64 = 0
 
-    /// Takes over the rules as they are stored; returns what is wrong with those that can't be read.
+    /// Loads the stored rules, and returns an error message for each invalid one.
     mutating func load(_ stored: StoredRules) -> [String] {
         var faults: [String] = []
         var rules: [(prefix: [UInt8], value: ValueRule)] = []
@@ -26,9 +26,10 @@ struct ValueChecker {
             do throws(RuleFault) {
                 let rule = if let rule = known[text] { rule } else { try ValueRule(text) }
                 compiled[text] = rule
-                // Older members cannot read it, and all members must reach the same verdict.
+                // Older members cannot parse an extended rule, and all members must reach the same
+                // verdict.
                 guard stored.allowsExtendedRules || !rule.isExtended else {
-                    faults.append("\(key): it needs cluster version 6")
+                    faults.append("\(key): the rule needs cluster version 6")
                     continue
                 }
                 rules.append((prefix, rule))
@@ -40,8 +41,8 @@ struct ValueChecker {
         return faults
     }
 
-    /// The key whose rule applies to this one: a staged value has that of its target. Nil for other
-    /// reserved keys, so that rules can always be changed.
+    /// Returns the key used to look up the rule: for a staged value, its target key. Returns nil
+    /// for other reserved keys, so that no rule can prevent changes to the rules.
     static func ruledKey(of key: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         guard key.isReservedKey else { return key }
         return key.starts(with: ReservedKeys.newValues)
@@ -60,7 +61,7 @@ struct ValueChecker {
         }
     }
 
-    /// Why a value may not be written under a key; nil if it may.
+    /// Returns why the value is invalid for the key, or nil if it is valid.
     func reason(against value: ArraySlice<UInt8>, under key: ArraySlice<UInt8>) -> String? {
         guard let key = Self.ruledKey(of: key) else {
             return reservedReason(against: value, under: key)
@@ -81,25 +82,26 @@ struct ValueChecker {
                     || rules.entry(for: prefix)?.prefix.elementsEqual(prefix) == true
             else {
                 return """
-                    there are \(Self.maximumRules) rules already; one for a shorter prefix may stand for many
+                    the limit of \(Self.maximumRules) validation rules is reached; replace several \
+                    with one rule for a shorter prefix
                     """
             }
             guard !prefix.isReservedKey else {
-                return "what the cluster goes by has rules of its own; make one for other keys"
+                return "reserved keys cannot have validation rules; choose another prefix"
             }
             do throws(RuleFault) {
                 _ = try ValueRule(Array(value))
                 return nil
             } catch {
-                return "this is no rule: \(error)"
+                return "invalid validation rule: \(error)"
             }
         }
         if key.starts(with: ReservedKeys.history) {
             let count = Int(String(decoding: value, as: UTF8.self))
             if count.map({ !KeptVersions.allowed.contains($0) }) ?? true {
                 return """
-                    the number of versions to keep is one from \(KeptVersions.allowed.lowerBound) to \
-                    \(KeptVersions.allowed.upperBound); kvctl history keep writes it
+                    the number of versions to keep must be from \(KeptVersions.allowed.lowerBound) \
+                    to \(KeptVersions.allowed.upperBound); set it with kvctl history keep
                     """
             }
         }

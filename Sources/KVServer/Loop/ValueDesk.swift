@@ -6,19 +6,19 @@ import PrefixMap
 import Replica
 import Synchronization
 
-/// Validates values and compiles rules on a `FairWorker`: a few hundred bytes of YAML can take half a
-/// second. The event loop knows only which prefixes have a rule.
+/// Validates values and compiles rules on a `FairWorker`: a few hundred bytes of YAML can take half
+/// a second. The event loop knows only which prefixes have a rule.
 ///
 /// `@unchecked Sendable`: the worker's thread uses only `stored` and `logger`.
 final class ValueDesk: @unchecked Sendable {
-    /// After this time, a request with further values lets other clients take their turns.
+    /// The time after which a request with more values yields the thread to other clients.
     private static let stepTime: TimeAmount = .milliseconds(10)
-    /// What one question about many values takes of the thread.
+    /// The thread time allowed for one `CheckValues` request.
     private static let checkTime: TimeAmount = .milliseconds(100)
 
     private enum Step: Sendable {
         case rejected(RequestFailure)
-        /// The values that are left, and the revision of the rules that the others passed.
+        /// The remaining values, and the revision of the rules that the checked values passed.
         case passed(rest: ArraySlice<PutRequest>, revision: Int64)
     }
 
@@ -34,7 +34,7 @@ final class ValueDesk: @unchecked Sendable {
 
     init(loop: any EventLoop, logger: Logger) { (self.loop, self.logger) = (loop, logger) }
 
-    /// What the replica asks on the event loop.
+    /// The callbacks that the replica uses on the event loop.
     var checks: ValueChecks {
         ValueChecks(
             applies: { [unowned self] in applies(to: $0) },
@@ -49,7 +49,7 @@ final class ValueDesk: @unchecked Sendable {
         return prefixes.entry(for: target) != nil
     }
 
-    /// Takes over the rules as they are stored, and logs those that cannot be read.
+    /// Replaces the rules with the stored ones. The worker compiles them and logs the invalid ones.
     func take(_ rules: StoredRules) {
         prefixes = PrefixMap(rules.rules.map { (prefix: $0.prefix, value: ()) })
         revision = rules.revision
@@ -72,7 +72,8 @@ final class ValueDesk: @unchecked Sendable {
                 switch outcome {
                 case .passed(let rest, let revision) where !rest.isEmpty:
                     return step(rest, firstRevision: firstRevision ?? revision)
-                // If the rules have changed between the steps, apply has it validated again.
+                // If the rules changed between steps, apply detects it and validates the request
+                // again.
                 case .passed(_, let revision):
                     take(.success(request.validated(byRules: firstRevision ?? revision)))
                 case .rejected(let failure): take(.failure(failure))
@@ -99,7 +100,7 @@ final class ValueDesk: @unchecked Sendable {
         return .passed(rest: rest, revision: checker.revision)
     }
 
-    /// Finds the values that would be refused, and answers with as many as a short time allows.
+    /// Responds to `CheckValues` with the invalid values among those checked within `checkTime`.
     func check(_ values: ValueCheckRequest, header: [UInt8], for call: WaitingCall) {
         let (cancellation, endJob) = call.beginJob(
             byteCount: values.pairs.reduce(0) { $0 + $1.key.count + $1.value.count })
@@ -118,7 +119,7 @@ final class ValueDesk: @unchecked Sendable {
         }
     }
 
-    /// Has the thread do something with the newest rules.
+    /// Runs `work` on the worker thread with the newest rules.
     private func submit<Output: Sendable>(
         for client: ClientID, unless cancellation: Cancellation,
         _ work: @escaping @Sendable (ValueChecker) -> Output, finish: @escaping (Output?) -> Void
@@ -128,7 +129,7 @@ final class ValueDesk: @unchecked Sendable {
                 checker.generation = generation
                 for fault in checker.load(rules) {
                     logger.warning(
-                        "a rule for values can't be read, and counts for nothing: \(fault)")
+                        "ignoring an invalid validation rule: \(fault)")
                 }
             }
             return work(checker)
@@ -146,7 +147,7 @@ extension ValueCheckRequest {
         }
     }
 
-    /// A transaction that writes them.
+    /// A transaction that would write the values, for the permission check.
     var puts: TxnRequest {
         var puts = TxnRequest()
         puts.success = pairs.map { pair in

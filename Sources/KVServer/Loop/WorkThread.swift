@@ -2,13 +2,14 @@ import Glibc
 import NIOCore
 import NIOPosix
 
-/// A thread that carries out work in order on a state of its own. It knows nothing about what the
-/// work means. It is an event loop that serves nobody: a Foundation thread would bring 7 MB of
-/// libraries into every member's memory.
+/// A thread that runs closures in order on its own state.
 ///
-/// `@unchecked Sendable`: the state is made, changed and finished on the thread alone.
+/// It is built on an event loop, because a Foundation thread would add 7 MB of libraries to every
+/// member's memory.
+///
+/// `@unchecked Sendable`: the state is created, changed and finished only on the thread.
 final class WorkThread<State>: @unchecked Sendable {
-    /// One piece of work; it gets the thread's state.
+    /// A unit of work, which receives the thread's state.
     typealias Work = @Sendable (inout State) -> Void
 
     private let group: MultiThreadedEventLoopGroup
@@ -16,10 +17,10 @@ final class WorkThread<State>: @unchecked Sendable {
     private var state: State?
     private let finish: @Sendable (inout State) -> Void
 
-    /// Starts the thread, whose state begins as `makeState` says and goes through `finish` at last.
+    /// Starts the thread. `makeState` creates its state, and `finish` receives the state at the
+    /// end.
     ///
-    /// - Parameter niceness: how far it stands back behind other threads where cores are short, from
-    ///   0 (not at all) to 19, as `nice` has it.
+    /// - Parameter niceness: The thread's `nice` value, from 0 (normal priority) to 19 (lowest).
     init(
         niceness: Int32 = 0,
         makeState: @escaping @Sendable () -> State,
@@ -29,8 +30,7 @@ final class WorkThread<State>: @unchecked Sendable {
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         loop = group.next()
         loop.execute {
-            // For Linux the process 0 is the calling thread. Standing back is a courtesy: where it
-            // is refused, work goes on.
+            // On Linux, process 0 is the calling thread. Lowering the priority is best effort.
             if niceness > 0 { _ = setpriority(Int32(PRIO_PROCESS.rawValue), 0, niceness) }
             self.state = makeState()
         }
@@ -45,7 +45,7 @@ final class WorkThread<State>: @unchecked Sendable {
         work(&state!)
     }
 
-    /// Lets the thread end when all that was submitted is done.
+    /// Stops the thread after all submitted work is done.
     func close() {
         loop.execute { [self] in
             perform(finish)

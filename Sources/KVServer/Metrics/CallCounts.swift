@@ -2,23 +2,23 @@ import EtcdWire
 import HTTP2
 import NIOCore
 
-/// How many calls of each method have begun, how they ended, and how long the unary ones took.
+/// Per-method counters of started and ended requests, and latency histograms of unary ones.
 ///
-/// A row of numbers for each method, at a fixed place: counting a call takes 54 instructions from its
-/// beginning to its answer, half a percent of the quickest call. Every call that is counted as started
-/// is counted as ended once, however it ends, so that the difference is what is open.
+/// Each method has a row of counters at a fixed offset. Counting a request takes 54 instructions in
+/// total, half a percent of the fastest request. Every started request is counted as ended exactly
+/// once, so the difference is the number in progress.
 ///
 /// Used on the event loop only.
 final class CallCounts {
-    /// Upper bounds of the buckets in seconds, as etcd's libraries have them.
+    /// The buckets' upper bounds in seconds, the same as etcd's.
     static let bounds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
-    /// What is where in a method's row.
+    /// Offsets within a method's row.
     private enum Place {
         static let started = 0
-        /// One for each status code.
+        /// The first of the counters per status code.
         static let ended = 1
-        /// One for each bucket, and one for what took longer.
+        /// The first of the latency buckets, which end with an overflow bucket.
         static let buckets = ended + GRPCStatusCode.allCases.count
         static let ticks = buckets + bounds.count + 1
         static let count = ticks + 1
@@ -27,7 +27,7 @@ final class CallCounts {
     private let numbers: UnsafeMutablePointer<UInt64>
     private let methodCount = RPCMethod.allCases.count
     private let boundsInTicks: [UInt64]
-    /// When the turn of the loop began that answers now, in nanoseconds of the system's clock.
+    /// The start of the loop's current turn, in nanoseconds of the system clock.
     @exclusivity(unchecked) var turnBegan: UInt64 = 0
 
     init() {
@@ -44,7 +44,7 @@ final class CallCounts {
     }
 
     private func row(_ number: Int) -> UnsafeMutablePointer<UInt64> {
-        precondition(number < methodCount, "a row belongs to a method")
+        precondition(number < methodCount, "the method number is out of range")
         return numbers + number * Place.count
     }
 
@@ -52,21 +52,21 @@ final class CallCounts {
 
     func started(_ method: RPCMethod) { row(method)[Place.started] &+= 1 }
 
-    /// The replica has answered a unary call, in this turn. Returns how many ticks it took.
+    /// Counts a unary request that succeeded in this turn, and returns its latency in ticks.
     func answered(_ call: UnaryCallTag) -> UInt64 {
         let ticks = call.ticks(until: turnBegan)
         count(row(call.methodNumber), .ok, ticks: ticks)
         return ticks
     }
 
-    /// A unary call that the replica had has ended. Returns how many ticks it took.
+    /// Counts a unary replica request that ends now, and returns its latency in ticks.
     func ended(_ call: UnaryCallTag, _ code: GRPCStatusCode) -> UInt64 {
         let ticks = call.ticks(until: NIODeadline.now().uptimeNanoseconds)
         count(row(call.methodNumber), code, ticks: ticks)
         return ticks
     }
 
-    /// A stream has ended, or a call that was answered at once.
+    /// Counts the end of a stream, or of a request that was served immediately.
     func ended(_ method: RPCMethod, _ code: GRPCStatusCode) {
         count(row(method), code, ticks: 0)
     }
@@ -81,7 +81,7 @@ final class CallCounts {
         row[Place.buckets + bucket] &+= 1
     }
 
-    // MARK: - Telling
+    // MARK: - Reading
 
     func startedCount(_ method: RPCMethod) -> UInt64 { row(method)[Place.started] }
 
@@ -98,10 +98,10 @@ final class CallCounts {
     }
 }
 
-/// What goes with a unary call through the replica and comes back: whom to answer, and what to count.
+/// The tag that accompanies a unary request through the replica: its stream, method and start time.
 struct UnaryCallTag {
-    /// A tick is 2^14 ns; a call that lasts longer than the ticks that have room, 18 minutes, is taken
-    /// for a shorter one.
+    /// A tick is 2^14 ns. The tag's time wraps after 18 minutes, so a longer request is measured as
+    /// a shorter one.
     private static let tickBits: UInt64 = 14
     static let tickNanoseconds: UInt64 = 1 << tickBits
     private static let methodBits: UInt64 = 6
@@ -113,14 +113,14 @@ struct UnaryCallTag {
 
     init(bits: UInt64) { self.bits = bits }
 
-    /// - Parameter began: when its message came, in nanoseconds of the system's clock.
+    /// - Parameter began: The message's arrival time, in nanoseconds of the system clock.
     init(_ stream: StreamID, _ method: RPCMethod, began nanoseconds: UInt64) {
         bits =
             UInt64(stream.rawValue) | UInt64(method.rawValue) << Self.streamBits
             | Self.time(nanoseconds)
     }
 
-    /// Ticks, cut to what has room, at their place.
+    /// Returns the time in ticks, truncated and shifted to its position in the tag.
     private static func time(_ nanoseconds: UInt64) -> UInt64 {
         (nanoseconds >> tickBits) << timeShift
     }
@@ -133,13 +133,14 @@ struct UnaryCallTag {
 
     var method: RPCMethod {
         guard let method = RPCMethod(rawValue: UInt8(methodNumber)) else {
-            preconditionFailure("a tag holds the method it was made from")
+            preconditionFailure("a request tag must contain a valid method")
         }
         return method
     }
 
     func ticks(until nanoseconds: UInt64) -> UInt64 {
-        // Both are cut alike, and so is their difference; what stands below the ticks is taken away.
+        // Both times wrap alike, so their wrapping difference is correct once the lower bits are
+        // cleared.
         let began = (bits >> Self.timeShift) << Self.timeShift
         return (Self.time(nanoseconds) &- began) >> Self.timeShift
     }

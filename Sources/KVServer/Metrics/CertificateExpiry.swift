@@ -12,7 +12,8 @@ struct CertificateExpiry {
 }
 
 extension ConnectionSecurity {
-    /// Reloads changed files, so a renewal shows without waiting for the next connection.
+    /// The earliest expiry for each use. Changed files are reloaded first, so a renewal shows
+    /// without waiting for the next connection.
     var expiries: [CertificateExpiry] {
         let (client, peer) = (clients?.material, members?.material)
         let dialing = dialer.material.flatMap { $0.chain == peer?.chain ? nil : $0 }

@@ -1,19 +1,20 @@
-/// How many measured values lie below which bounds.
+/// A histogram with fixed buckets.
 struct Histogram {
-    /// Upper bounds, rising.
+    /// The buckets' upper bounds, in ascending order.
     let bounds: [Double]
-    /// One for each bound, and one for what is above them all; not cumulated.
+    /// The non-cumulative count of each bucket, followed by the count above the last bound.
     private(set) var counts: [UInt64]
     private(set) var sum: Double
 
     init(bounds: [Double], counts: [UInt64], sum: Double) {
-        precondition(counts.count == bounds.count + 1, "each bucket has a count")
+        precondition(
+            counts.count == bounds.count + 1, "a histogram needs one count per bound, plus one")
         self.bounds = bounds
         self.counts = counts
         self.sum = sum
     }
 
-    /// An empty one whose bounds double.
+    /// Creates an empty histogram in which each bound is twice the previous one.
     init(from first: Double, doubled times: Int) {
         let bounds = (0...times).map { first * Double(1 << $0) }
         self.init(bounds: bounds, counts: Array(repeating: 0, count: bounds.count + 1), sum: 0)

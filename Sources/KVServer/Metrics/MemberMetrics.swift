@@ -5,15 +5,16 @@ import NIOHTTP1
 import RaftCore
 import Replica
 
-/// `/metrics`: gathers what all parts of the member have counted.
+/// Serves `/metrics` by collecting the counters of all components.
 ///
-/// On the event loop, since everything is there, and Prometheus asks every 15 s or so.
+/// It runs on the event loop, which owns the counters. That is affordable because Prometheus
+/// scrapes only about every 15 s.
 struct MemberMetrics {
     let replica: ReplicaLoop
     let peers: PeerNetwork
     let host: HostWatch
     let logWriter: LogWriter
-    /// Nil if nothing is traced.
+    /// Nil if tracing is disabled.
     let tracer: Tracer?
 
     func register(at router: HTTPRouter, service: EtcdService) {
@@ -64,7 +65,7 @@ struct MemberMetrics {
     private func addSizes(_ status: MemberStatus, to text: inout MetricsText) {
         text.add(.databaseSize, status.logicalBytes)
         text.add(.databaseSizeInUse, status.logicalBytes)
-        // Alert rules divide by it: a quota that isn't there must not be 0.
+        // Alerting rules divide by the quota, so omit it when there is none instead of reporting 0.
         text.add(.quota, status.quotaBytes == .max ? nil : status.quotaBytes)
         text.add(.historySize, status.historyBytes)
         text.add(.keptSize, status.keptBytes)
@@ -114,10 +115,10 @@ struct MemberMetrics {
         text.add(.peerLagTime, seconds: lags.map { ($0.labels, Double($0.lag.microseconds) / 1e6) })
     }
 
-    // MARK: - Calls
+    // MARK: - Requests
 
-    /// All of them from the start, as etcd has it: what is open is begun less ended, and an expression
-    /// finds nothing where one of the two is missing.
+    /// Adds every series even while it is zero, as etcd does. Queries compute open requests as
+    /// started minus handled, and return nothing if either series is missing.
     private static func add(_ counts: CallCounts, to text: inout MetricsText) {
         text.add(
             .callsStarted, methods.map { ($0.labels, counts.startedCount($0.method)) })
@@ -137,7 +138,7 @@ struct MemberMetrics {
         let isUnary: Bool
         let isServed: Bool
         let labels: MetricsText.Labels
-        /// A method that isn't served can end in one way only.
+        /// The possible status codes. An unimplemented method has only one.
         let endings: [(code: GRPCStatusCode, labels: MetricsText.Labels)]
 
         init(_ method: RPCMethod) {
@@ -167,7 +168,7 @@ struct MemberMetrics {
 }
 
 extension CallCounts {
-    /// Writes that ended without an outcome.
+    /// The number of writes that were cancelled, timed out or failed as unavailable.
     fileprivate var failedWrites: UInt64 {
         let writes: [RPCMethod] = [.put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke]
         let codes: [GRPCStatusCode] = [.canceled, .deadlineExceeded, .unavailable]
@@ -177,9 +178,10 @@ extension CallCounts {
     }
 }
 
-/// What the kernel says of this process.
+/// This process's statistics from `/proc/self/stat`.
 private struct ProcessNumbers {
-    /// Fields of `/proc/self/stat` behind the program's name, which may hold spaces.
+    /// Field positions in `/proc/self/stat`, counted after the program name, which may contain
+    /// spaces.
     private enum Field {
         static let userTicks = 11
         static let systemTicks = 12

@@ -1,6 +1,6 @@
 import TextDecoding
 
-/// A metric as Prometheus is told of it.
+/// A Prometheus metric's name, type and help text.
 struct Metric {
     enum Kind: String {
         case counter, gauge, histogram
@@ -17,12 +17,13 @@ struct Metric {
     }
 }
 
-/// Writes Prometheus's text format 0.0.4: all samples of a metric together, below its help and type.
+/// Writes Prometheus's text format 0.0.4: all samples of a metric together, below its help and
+/// type.
 struct MetricsText {
     static let type = "text/plain; version=0.0.4; charset=utf-8"
 
-    /// What tells the samples of a metric apart, as it stands between the braces. Those of calls are made
-    /// once: a scrape would take more than twice as long.
+    /// A sample's labels, preformatted as they appear between the braces. Request labels are built
+    /// once, because otherwise a scrape would take more than twice as long.
     struct Labels: ExpressibleByDictionaryLiteral {
         fileprivate let text: String
 
@@ -37,7 +38,7 @@ struct MetricsText {
 
     init() { bytes.reserveCapacity(128 << 10) }
 
-    /// A metric with one sample; none, and so no metric either, where there is nothing to tell.
+    /// Adds a metric with one sample. A nil value omits the metric.
     mutating func add(_ metric: Metric, _ value: UInt64?) {
         if let value { add(metric, [(Self.noLabels, value)]) }
     }

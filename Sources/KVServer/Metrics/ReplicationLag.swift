@@ -1,11 +1,12 @@
 import RaftCore
 
-/// How far a leader's peers are behind: what would be lost if only one of them survived.
+/// Tracks how far each peer lags behind the leader, which is the data lost if only that peer
+/// survives.
 struct ReplicationLag {
     struct Lag: Equatable {
-        /// Committed entries that the peer's disk lacks.
+        /// The number of committed entries that are not yet durable on the peer.
         var entries: UInt64
-        /// The age of the oldest of them, counted at most from this member's election.
+        /// The age of the oldest such entry, measured from this member's election at the earliest.
         var microseconds: Microseconds
     }
 
@@ -17,7 +18,7 @@ struct ReplicationLag {
     /// When each commit index was first seen, oldest first.
     private var samples: [(index: LogIndex, time: Microseconds)] = []
 
-    /// - Parameter matches: how far each peer's log goes; empty unless this member leads.
+    /// - Parameter matches: Each peer's match index; empty unless this member is the leader.
     mutating func sample(commitIndex: LogIndex, matches: [LogIndex], now: Microseconds) {
         let slowest: LogIndex = matches.min() ?? .max
         samples.removeFirst(samples.prefix { $0.index <= slowest }.count)

@@ -1,29 +1,30 @@
 import NIOCore
 import Replica
 
-/// The bytes that a member holds for one connection. It outlives the connection while requests do.
+/// Tracks the memory that a member holds for one connection. It outlives the connection until the
+/// connection's requests have ended.
 final class ClientAccount {
-    /// What a request costs besides its bytes: its stream, and its places in tables and queues.
+    /// A request's fixed overhead: its stream, and its entries in tables and queues.
     private static let requestOverheadBytes: Int = 1 << 10
 
     let id: ClientID
     private let budget: MemoryBudget
-    /// Nil once it is closed.
+    /// Nil once the connection is closed.
     @exclusivity(unchecked) private(set) var connection: (any ClientConnection)?
 
-    /// Requests in progress. They end by their deadlines, whatever the client does.
+    /// The bytes of requests in progress. These end by their deadlines, whatever the client does.
     @exclusivity(unchecked) private(set) var requestBytes: Int = 0
-    /// Requests that have arrived in part.
+    /// The bytes of partly received requests.
     @exclusivity(unchecked) private(set) var partialBytes: Int = 0
-    /// Responses that wait for the client to read.
+    /// The bytes of responses that the client has not read yet.
     @exclusivity(unchecked) private(set) var unsentBytes: Int = 0
-    /// Responses that are being produced piece by piece.
+    /// The bytes reserved for responses that are being produced in chunks.
     private(set) var reservedBytes: Int = 0
 
-    /// Since when the client has neither read nor sent any of what is buffered, as far as the budget
-    /// has seen. The distant future after each progress.
+    /// The time since which the budget has seen no progress on the connection's buffered input or
+    /// output. Any progress resets it to the distant future.
     var stalledSince: NIODeadline = .distantFuture
-    /// Whether it has ever opened a keep-alive stream.
+    /// Whether the connection has ever opened a keep-alive stream.
     var renewsLeases: Bool = false
     var throttle: MemoryBudget.Throttle = MemoryBudget.Throttle()
 
@@ -37,12 +38,12 @@ final class ClientAccount {
 
     /// Whether the member as a whole is short of memory.
     var isUnderPressure: Bool { budget.isUnderPressure }
-    /// Whether its new requests are rejected.
+    /// Whether the connection's new requests are rejected.
     var isOverdrawn: Bool { budget.isFull && (throttle.rejectsInput || budget.isOverdrawn(self)) }
-    /// Whether even its lease renewals are. Only the connection's own load causes that.
+    /// Whether lease renewals are rejected too. Only the connection's own load can cause this.
     var rejectsRenewals: Bool { budget.isFull && budget.isOverdrawn(self) }
 
-    /// What a request is charged. Its bytes are held twice: as they came, and as a log entry.
+    /// Returns the charge for a request. Its bytes are held twice: as received, and as a log entry.
     static func cost(ofRequestBytes count: Int) -> Int { 2 * count + requestOverheadBytes }
 
     /// Charges a request, or with a negative amount releases it.
@@ -58,7 +59,7 @@ final class ClientAccount {
         budget.changed(self, by: bytes)
     }
 
-    /// Takes over what the connection's buffers hold now.
+    /// Updates the account from the current size of the connection's buffers.
     func measure() {
         let (unsent, partial): (Int, Int) = connection?.bufferedBytes ?? (0, 0)
         guard unsent != unsentBytes || partial != partialBytes else { return }

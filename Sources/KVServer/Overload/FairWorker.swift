@@ -2,7 +2,7 @@ import NIOCore
 import Replica
 import Synchronization
 
-/// Lets the event loop withdraw work from a `FairWorker`.
+/// A flag with which the event loop cancels work queued on a `FairWorker`.
 final class Cancellation: Sendable {
     private let flag: Atomic<Bool> = Atomic(false)
 
@@ -11,10 +11,10 @@ final class Cancellation: Sendable {
     func cancel() { flag.store(true, ordering: .relaxed) }
 }
 
-/// A thread for work whose cost cannot be bounded on the event loop. Keys take turns, a job at a
-/// time. The queue has no limit of its own: callers charge what waits to the memory budget.
+/// A thread for work that is too costly for the event loop. It serves keys round-robin, one job at
+/// a time. The queue is unbounded, so callers must charge queued work to the memory budget.
 ///
-/// `@unchecked Sendable`: `pendingCount` belongs to the event loop.
+/// `@unchecked Sendable`: `pendingCount` is used only on the event loop.
 final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
     private let loop: any EventLoop
     private let thread: WorkThread<State>
@@ -23,7 +23,8 @@ final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
 
     init(loop: any EventLoop, makeState: @escaping @Sendable () -> State) {
         self.loop = loop
-        // Not a bulk thread: on a busy host, one costly job would hold up all clients ten times longer.
+        // Use normal priority. At bulk priority on a busy host, one costly job would delay all
+        // clients ten times longer.
         thread = WorkThread(niceness: 0, makeState: makeState)
     }
 
@@ -31,7 +32,8 @@ final class FairWorker<Key: Hashable & Sendable, State>: @unchecked Sendable {
 
     func close() { thread.close() }
 
-    /// Runs `work` in the key's turn, then `finish` on the event loop: with nil if it was cancelled.
+    /// Runs `work` in the key's turn, then calls `finish` on the event loop with the result, or
+    /// with nil if the job was cancelled.
     func submit<Output: Sendable>(
         for key: Key, unless cancellation: Cancellation,
         _ work: @escaping @Sendable (inout State) -> Output, finish: @escaping (Output?) -> Void

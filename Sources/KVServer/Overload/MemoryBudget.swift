@@ -2,28 +2,31 @@ import Logging
 import NIOCore
 import Replica
 
-/// One budget for all bytes that a member holds for its clients. Belongs to the event loop.
+/// One budget for all memory that a member holds for its clients. Use it only on the event loop.
 ///
-/// Up to half of it, nobody is limited. Above that the member is *under pressure*, and divides that
-/// half equally among the connections that hold more than a little. One that exceeds its share is not
-/// read from while its requests take the memory, and is not served while its responses do.
+/// Up to half of the budget, no connection is limited. Above that the member is *under pressure*,
+/// and divides that half equally among the connections that hold more than `lightBytes`. If a
+/// connection exceeds its share with requests, reading from it pauses. If it does so with
+/// responses, serving it pauses.
 ///
 /// When the budget is *full*, large reads and watch catch-up wait as well. Stalled connections are
 /// closed, and requests are rejected from a heavy connection that cannot be paused.
 ///
 /// A connection that renews leases is always read from, because its renewals would wait behind its
-/// other requests. Together such connections may hold a quarter of a full budget beyond their shares.
+/// other requests. Together such connections may hold a quarter of a full budget beyond their
+/// shares.
 final class MemoryBudget {
-    /// What has been done to one connection.
+    /// The restrictions currently applied to one connection.
     struct Throttle {
         var pausesInput: Bool = false
         var pausesOutput: Bool = false
-        /// It may finish a partial request, although it exceeds its share.
+        /// Whether the connection may finish a partial request although it exceeds its share.
         var hasPass: Bool = false
         var isEvicted: Bool = false
-        /// The input for which it would be paused, if it did not renew leases.
+        /// The input bytes for which the connection would be paused if it did not renew leases.
         var exemptBytes: Int = 0
-        /// Its requests are rejected instead, except for the renewals.
+        /// Whether requests other than renewals are rejected, because the connection cannot be
+        /// paused.
         var rejectsInput: Bool = false
     }
 
@@ -31,11 +34,11 @@ final class MemoryBudget {
     static let lightBytes: Int = 32 << 10
     /// A connection that holds no more than this has no request rejected.
     private static let acceptedBytes: Int = 4 << 20
-    /// Connections that may finish their partial requests at the same time while the budget is full.
+    /// How many connections may finish a partial request at a time while the budget is full.
     private static let passesWhenFull: Int = 8
     /// How long a connection may make no progress while the budget is full.
     static let stallLimit: TimeAmount = .seconds(2)
-    /// The same for one that is not read from.
+    /// The stall limit for a connection whose reading is paused.
     private static let pausedStallLimit: TimeAmount = .seconds(5)
     static let reviewInterval: TimeAmount = .milliseconds(10)
 
@@ -43,7 +46,7 @@ final class MemoryBudget {
     @exclusivity(unchecked) private(set) var usedBytes: Int = 0
     @exclusivity(unchecked) private(set) var isUnderPressure: Bool = false
     @exclusivity(unchecked) private(set) var isFull: Bool = false
-    /// Connections that were closed to free memory.
+    /// The number of connections closed to free memory.
     private(set) var evictionCount: UInt64 = 0
 
     private let loop: any EventLoop
@@ -68,8 +71,9 @@ final class MemoryBudget {
         accounts.values.count { $0.throttle.pausesInput || $0.throttle.pausesOutput }
     }
 
-    /// Whether responses that have begun may produce more bytes. They wait only for memory that
-    /// clients free by reading, or lose by stalling: all else may be waiting for these responses.
+    /// Whether responses in progress may produce more bytes. They wait only for unsent output,
+    /// which is freed when clients read or are evicted. Any other memory may be waiting for these
+    /// responses.
     var allowsOutput: Bool { !isFull || unsentBytes < limitBytes / 2 }
 
     func unsentChanged(by bytes: Int) { unsentBytes += bytes }
@@ -86,7 +90,8 @@ final class MemoryBudget {
         throttle(account)
     }
 
-    /// Sockets drain without an event for each account, so `usedBytes` may be too high until this.
+    /// Updates all accounts. Sockets drain without notifying their accounts, so `usedBytes` may be
+    /// too high until this runs.
     func measureAll() {
         for account in accounts.values { account.measure() }
     }
@@ -108,7 +113,7 @@ final class MemoryBudget {
             divide()
             scheduleReview()
         }
-        // The gap keeps waiting work from being started and stopped for each response.
+        // Hysteresis keeps waiting work from starting and stopping with each response.
         if isFull ? usedBytes < limitBytes - limitBytes / 8 : usedBytes >= limitBytes {
             isFull.toggle()
             tellReplica(.memoryFull(isFull))
@@ -135,7 +140,7 @@ final class MemoryBudget {
         }
         let exceedsShare: Bool = account.heldBytes > share && account.inputBytes > Self.lightBytes
         exempt(exceedsShare && account.renewsLeases ? account.inputBytes : 0, of: account)
-        // Unsent responses wait for window updates, which must be read.
+        // Keep reading while responses are unsent, because they need the window updates.
         let pausesInput: Bool =
             exceedsShare && !account.renewsLeases && account.unsentBytes == 0
             && !account.throttle.hasPass
@@ -214,7 +219,7 @@ final class MemoryBudget {
 }
 
 extension RequestFailure {
-    /// For a request that is rejected because its connection `isOverdrawn`.
+    /// The failure for a request that is rejected because its connection `isOverdrawn`.
     static let overdrawn: RequestFailure = RequestFailure(
         .tooManyRequests,
         detail: """

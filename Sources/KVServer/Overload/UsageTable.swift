@@ -1,7 +1,7 @@
 import EtcdWire
 import NIOCore
 
-/// Counts the load by client address and user, for `kvctl top`. Belongs to the event loop.
+/// Counts the load by client address and user, for `kvctl top`. Use it only on the event loop.
 final class UsageTable {
     struct Traffic {
         var requests: UInt64 = 0
@@ -20,7 +20,7 @@ final class UsageTable {
         fileprivate let key: Key
         fileprivate var connections: Int = 0
         fileprivate var lastUsed: NIODeadline = .distantPast
-        /// Leases that were renewed in this period, and in the one before.
+        /// The leases renewed in the current and the previous period.
         fileprivate var leases: (current: Set<Int64>, previous: Set<Int64>) = ([], [])
         var traffic: Traffic = Traffic()
 
@@ -32,9 +32,10 @@ final class UsageTable {
         var user: [UInt8]
     }
 
-    /// Beyond this, the idlest row without connections is replaced, or else clients share one row.
+    /// The maximum number of rows. Beyond it, the least recently used row without connections is
+    /// replaced. If there is none, new clients share an overflow row.
     static let maxRows: Int = 1_000
-    /// Leases that are counted in one period, in all rows together.
+    /// The maximum number of leases tracked per period, across all rows.
     private static let maxLeases: Int = 1 << 18
     private static let leasePeriod: TimeAmount = .seconds(60)
 
@@ -46,7 +47,7 @@ final class UsageTable {
 
     init(loop: any EventLoop) { self.loop = loop }
 
-    /// The row for one more connection, until `leave`.
+    /// Returns the row for a connection, which counts there until `leave` is called.
     func join(address: SocketAddress?, user: [UInt8]) -> Row {
         let row: Row = row(for: Key(address: address?.ipAddress ?? "unknown", user: user))
         row.connections += 1
@@ -89,9 +90,9 @@ final class UsageTable {
         }
     }
 
-    /// All rows that have had a request or hold a connection.
+    /// Returns the usage of all rows that have had a request or have an open connection.
     ///
-    /// - Parameter open: what each open connection holds now.
+    /// - Parameter open: The row, watch count and memory of each open connection.
     func report(
         open: [(row: Row, watches: Int, memoryBytes: Int)]
     ) -> [MemberDetails.ClientUsage] {

@@ -3,24 +3,24 @@ import KVCore
 import NIOCore
 import SocketTransport
 
-/// Finds out whether this member was founded beside a cluster that lives and knows it with another data
-/// directory.
+/// Detects a duplicate bootstrap: this member was bootstrapped although a live cluster has it on
+/// record with another data directory.
 ///
-/// That happens when nobody could be asked at the first start: it was told not to wait, or was founded
-/// alone. Members of such a cluster and this one refuse each other, again and again, and each refusal is
-/// an occasion to ask. Used on its loop only.
+/// This happens if no peer was queried at the first start, because the member was configured not to
+/// wait or was bootstrapped alone. The two clusters then keep rejecting each other's connections,
+/// and each rejection triggers an inquiry. Used on its loop only.
 final class FoundingDoubt {
     private let identity: DirectoryIdentity
     private let dialer: PeerDialer
     private let members: () -> [ClusterMember]
     private let confirmed: (StartupError) -> Void
     private var isAsking = false
-    /// The cluster that this one was restored to replace. Its return is expected.
+    /// The cluster that this one was restored to replace. Its members are expected to reappear.
     var supersededClusterID: UInt64?
 
     /// - Parameters:
-    ///   - members: of this member's cluster.
-    ///   - confirmed: hears why it can't go on.
+    ///   - members: Returns the members of this member's cluster.
+    ///   - confirmed: Called with the fatal error when a duplicate bootstrap is confirmed.
     init(
         identity: DirectoryIdentity, dialer: PeerDialer, members: @escaping () -> [ClusterMember],
         confirmed: @escaping (StartupError) -> Void
@@ -31,7 +31,7 @@ final class FoundingDoubt {
         self.confirmed = confirmed
     }
 
-    /// Asks one at a time; whoever is passed over comes again.
+    /// Queries a peer, unless an inquiry is in progress. A skipped peer triggers another one later.
     func ask(_ endpoint: Endpoint) {
         guard !isAsking, let own = members().first(where: { $0.id == identity.memberID }) else {
             return
@@ -47,22 +47,22 @@ final class FoundingDoubt {
 
     private func compare(with occupant: PeerJoin.Occupant) {
         guard occupant.clusterID != supersededClusterID else { return }
-        // Without a leader it may be what is left of a cluster that was given up.
+        // A peer without a leader may be the remnant of an abandoned cluster.
         guard occupant.hasLeader, occupant.directoryID != identity.directoryID.bytes else { return }
         let isSameMember =
             occupant.clusterID == identity.clusterID && occupant.memberID == identity.memberID
-        // A cluster of several isn't stopped because one of another has a wrong address.
+        // Do not stop a multi-member cluster because a member of another cluster has a wrong
+        // address.
         guard isSameMember || members().count == 1 else { return }
         confirmed(
             .directory(
                 """
-                this member was made beside a cluster that lives, \
-                \(String(occupant.clusterID, radix: 16)), which knows it as "\(occupant.name)" with another \
-                data directory
+                duplicate bootstrap: cluster \(String(occupant.clusterID, radix: 16)) is running \
+                and has member "\(occupant.name)" with a different data directory
                 """,
                 remedy: """
-                    keep this directory if something was written here, and put an empty one in its place; \
-                    then run: kvctl member replace \(occupant.name)
+                    replace this data directory with an empty one, keeping a copy if clients wrote \
+                    to it; then run: kvctl member replace \(occupant.name)
                     """))
     }
 }

@@ -1,19 +1,20 @@
 import NIOCore
 import SocketTransport
 
-/// Asks one member who it takes this one for, on a connection of its own.
+/// Queries a peer, on a separate connection, for the identity that it has on record for this
+/// member.
 enum JoinInquiry {
-    /// What comes of it.
+    /// The outcome of an inquiry.
     enum Reply: Equatable, Sendable {
         case answer(PeerJoin.Answer)
-        /// It took the question and closed the connection: so does `00d0c9c`, and a member that is
-        /// about to listen itself.
+        /// The peer closed the connection without responding. Release `00d0c9c` does this, and so
+        /// does a member that is about to start listening.
         case silence
-        /// Nobody is there, or not in time.
+        /// The peer was unreachable or timed out.
         case nothing
     }
 
-    /// - Parameter peerURLs: where the member that asks is to be reached.
+    /// - Parameter peerURLs: The peer URLs of the inquiring member.
     static func ask(
         _ member: Endpoint, for peerURLs: [String], by dialer: PeerDialer
     ) -> EventLoopFuture<Reply> {
@@ -26,9 +27,11 @@ enum JoinInquiry {
         }
     }
 
-    /// The cluster that a member serves; nil if it has no data, is fenced or does not respond.
+    /// Returns the ID of a peer's cluster, or nil if the peer has no data, is fenced or does not
+    /// respond.
     static func clusterID(of member: Endpoint, by dialer: PeerDialer) -> EventLoopFuture<UInt64?> {
-        // Only a response about a known URL names the cluster. Any other lists the known URLs.
+        // A response includes the cluster ID only for a known URL. Otherwise it lists the known
+        // URLs.
         ask(member, for: [member.description], by: dialer).flatMap { reply in
             guard case .answer(.unknown(let known)) = reply else {
                 return dialer.loop.makeSucceededFuture(reply)

@@ -3,7 +3,7 @@ import NIOCore
 import SecureTransport
 import SocketTransport
 
-/// Opens connections to other members: over TLS where the URL begins with `https://`.
+/// Opens connections to other members, using TLS for `https://` URLs.
 ///
 /// `@unchecked Sendable`: used on its loop only.
 final class PeerDialer: @unchecked Sendable {
@@ -11,12 +11,12 @@ final class PeerDialer: @unchecked Sendable {
     let timeouts: PeerTimeouts
     private let tls: TLSSource?
     private let logger: Logger?
-    /// Why each member can't be reached over TLS; told once, for it is tried again and again.
+    /// The last TLS failure for each endpoint, so that retries do not log it again.
     private var failures: [Endpoint: String] = [:]
     /// Hosts whose failed resolution has been logged.
     private var unresolvedHosts: Set<String> = []
 
-    /// - Parameter tls: what is shown to other members, and demanded; nil if there is nothing to show.
+    /// - Parameter tls: The certificate and CAs for peer connections; nil if none are configured.
     init(
         _ loop: SocketLoop, tls: TLSSource? = nil, timeouts: PeerTimeouts = PeerTimeouts(),
         logger: Logger? = nil
@@ -28,19 +28,18 @@ final class PeerDialer: @unchecked Sendable {
         tls?.changed = { change in logger?.tell(change, for: "connecting to members") }
     }
 
-    /// The callbacks get the connection's frames; they are called on the loop, which this has to be
-    /// called on.
+    /// Connects to a peer. Call this on the loop; the callbacks receive the frames there.
     ///
-    /// - Parameter patience: how long sent bytes may stay unacknowledged by the peer's kernel: one
-    ///   that vanished without a word is noticed by that. A peer that has no room for more is waited
-    ///   for no longer, so that it must be able to make room in this time.
+    /// - Parameter patience: How long sent bytes may stay unacknowledged by the peer's kernel,
+    ///   which detects a peer that has vanished. The timeout also applies while the peer's receive
+    ///   buffer is full, so the peer must be able to drain it within this time.
     func connect(
         to endpoint: Endpoint, patience: TimeAmount? = nil,
         _ callbacks: PeerFrameHandler.Callbacks
     ) -> EventLoopFuture<SocketChannel> {
         if endpoint.isSecure, tls == nil {
             let failure = TLSFailure(
-                "this member has no certificate for others; give --peer-cert-file and --peer-key-file"
+                "this member has no peer certificate; set --peer-cert-file and --peer-key-file"
             )
             note(failure, endpoint)
             return loop.makeFailedFuture(failure)
@@ -61,7 +60,7 @@ final class PeerDialer: @unchecked Sendable {
             return
         }
         guard unresolvedHosts.insert(endpoint.host).inserted else { return }
-        logger?.warning("a member's name does not resolve: \(reason); check DNS or /etc/hosts")
+        logger?.warning("cannot resolve a member's host name: \(reason); check DNS or /etc/hosts")
     }
 
     /// The result of `exchange`.
@@ -69,7 +68,7 @@ final class PeerDialer: @unchecked Sendable {
         case response([UInt8])
         /// The peer closed the connection without a valid frame.
         case closed
-        /// There was no connection, or no response in time.
+        /// The connection failed or the response timed out.
         case unreachable
     }
 
@@ -118,6 +117,7 @@ final class PeerDialer: @unchecked Sendable {
         guard failures[endpoint] != failure.description else { return }
         failures[endpoint] = failure.description
         logger?.error(
-            "a member can't be reached over TLS: \(failure)", metadata: ["endpoint": "\(endpoint)"])
+            "cannot connect to a member over TLS: \(failure)", metadata: ["endpoint": "\(endpoint)"]
+        )
     }
 }

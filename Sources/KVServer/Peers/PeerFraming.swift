@@ -4,12 +4,12 @@ import NIOCore
 
 /// Frames between members: length u32, CRC-32C u32 over the payload, payload; little-endian.
 enum PeerFraming {
-    /// The largest frame: an append of maximal size with room to spare.
+    /// The maximum frame size, which leaves ample margin above the largest append.
     static let maxFrameBytes = 64 << 20
     static let headerBytes = 8
 
     static func append(_ payload: [UInt8], to buffer: inout ByteBuffer) {
-        // In one piece: each call into a buffer is checked for exclusive access.
+        // Write the frame in one call, because each buffer access costs an exclusivity check.
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: payload.count + headerBytes) {
             room in
             payload.withUnsafeBytes { payload in
@@ -30,20 +30,21 @@ enum PeerFraming {
     }
 }
 
-/// Cuts what comes on a connection into frames. Each byte is copied once, into its frame.
+/// Splits a connection's bytes into frames. Each byte is copied once, into its frame.
 struct PeerFrameCutter {
-    /// What stands next in received bytes.
+    /// The result of parsing the received bytes.
     enum Next {
         case frame([UInt8])
-        /// All bytes are taken.
+        /// All bytes are consumed, and more are needed.
         case incomplete
         case malformed(reason: String)
     }
 
-    /// A frame may claim much and send little: no more room is made for it ahead.
+    /// The most capacity reserved in advance, because a peer may announce a large frame and never
+    /// send it.
     private static let maxRoomAhead = 1 << 20
 
-    /// The part of a header that has come.
+    /// The bytes of a partly received header.
     private var header = ByteBuffer()
     private var frame: (payload: [UInt8], missing: Int, checksum: UInt32)?
 
@@ -51,7 +52,7 @@ struct PeerFrameCutter {
         if frame == nil {
             guard let (length, checksum) = takeHeader(from: &received) else { return .incomplete }
             guard length <= PeerFraming.maxFrameBytes else {
-                return .malformed(reason: "a frame claims \(length) bytes")
+                return .malformed(reason: "a frame length of \(length) bytes exceeds the limit")
             }
             frame = ([], Int(length), checksum)
             frame!.payload.reserveCapacity(min(Int(length), Self.maxRoomAhead))
@@ -66,7 +67,7 @@ struct PeerFrameCutter {
         let whole = frame!
         frame = nil
         guard CRC32C.checksum(whole.payload) == whole.checksum else {
-            return .malformed(reason: "a frame's checksum doesn't match")
+            return .malformed(reason: "a frame's checksum does not match")
         }
         return .frame(whole.payload)
     }
@@ -96,11 +97,12 @@ struct PeerFrameCutter {
     }
 }
 
-/// Cuts received bytes into frames and tells its owner; one per connection, on its event loop.
+/// Splits received bytes into frames and passes them to callbacks. Each connection has one handler,
+/// used on its event loop.
 final class PeerFrameHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    /// What a connection reports.
+    /// The handlers for a connection's events.
     struct Callbacks {
         var active: (Channel) -> Void = { _ in }
         var frame: (Channel, [UInt8]) -> Void

@@ -4,15 +4,16 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// The first frame on a connection between members, and the answer to it.
+/// The first frame on a connection between members. The response is a `PeerWelcome`.
 ///
 /// Layout, little-endian: magic (8 bytes), lowest and highest protocol version u16 each, link kind
-/// u8, cluster id u64, sender id u64, receiver id u64, directory id 2 × u64, incarnation u64; then what
-/// the sender is able to u32, the URL at which its peers reach it with its length u32, and what is on
-/// record of the receiver's directory (``DirectoryRecord``, or nothing), which `00d0c9c` leaves out and doesn't
-/// read.
+/// u8, cluster id u64, sender id u64, receiver id u64, directory id 2 × u64, incarnation u64. Then
+/// follow the sender's capabilities u32, its peer URL with length u32, and its optional
+/// ``DirectoryRecord`` for the receiver. Release `00d0c9c` neither sends nor reads these last
+/// fields.
 struct PeerHello: Equatable, Sendable {
-    /// What a connection is for: bulk must never delay heartbeats.
+    /// The purpose of a connection. Snapshots use a separate one, so that they never delay
+    /// heartbeats.
     enum LinkKind: UInt8, Sendable {
         case main = 0
         case snapshot = 1
@@ -30,9 +31,9 @@ struct PeerHello: Equatable, Sendable {
     var directoryID: DirectoryID
     var incarnation: UInt64
     var abilities = PeerAbilities.all
-    /// Empty if the sender doesn't say.
+    /// The sender's peer URL; empty if it sent none.
     var url = ""
-    /// What the sender knows of the receiver's data directory.
+    /// The sender's record of the receiver's data directory.
     var record: DirectoryRecord?
 
     func encoded() -> [UInt8] {
@@ -68,7 +69,7 @@ struct PeerHello: Equatable, Sendable {
         self.record = record
     }
 
-    /// Reads a hello; nil if the bytes are none.
+    /// Decodes a hello. Returns nil if the frame is not one.
     init?(_ frame: [UInt8]) {
         var frame = ByteBuffer(bytes: frame)
         guard frame.readBytes(length: 8) == Self.magic,
@@ -102,17 +103,18 @@ struct PeerHello: Equatable, Sendable {
     }
 }
 
-/// The answer to a hello: welcome, or why not.
+/// The response to a hello, which accepts or rejects the connection.
 ///
-/// Layout: status u8 (0 welcome, 1 refused, 2 removed from the cluster), then the protocol version u16 and the answering
-/// incarnation u64, then what the member is able to u32, its quota u64 and what is on record of the
-/// receiver's directory (``DirectoryRecord``, or nothing), which `00d0c9c` leaves out and doesn't read; or the
-/// reason in UTF-8.
+/// Layout: status u8 (0 welcome, 1 rejected, 2 removed from the cluster). A rejection continues
+/// with the reason in UTF-8. A welcome continues with the protocol version u16 and the responder's
+/// incarnation u64. Then follow its capabilities u32, its quota u64 and its optional
+/// ``DirectoryRecord`` for the receiver. Release `00d0c9c` neither sends nor reads these last
+/// fields.
 enum PeerWelcome: Equatable, Sendable {
     case welcome(
         version: UInt16, incarnation: UInt64, profile: PeerProfile, record: DirectoryRecord?)
     case refused(reason: String)
-    /// Whoever said hello is no member any more, and never will be.
+    /// The sender of the hello has been permanently removed from the cluster.
     case removed
 
     func encoded() -> [UInt8] {
@@ -133,7 +135,7 @@ enum PeerWelcome: Equatable, Sendable {
         return [UInt8](buffer: buffer)
     }
 
-    /// Reads an answer; nil if the bytes are none.
+    /// Decodes a response. Returns nil if the frame is malformed.
     init?(_ frame: [UInt8]) {
         var frame = ByteBuffer(bytes: frame)
         switch frame.readInteger(as: UInt8.self) {

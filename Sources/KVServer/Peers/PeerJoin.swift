@@ -2,20 +2,22 @@ import ByteCoding
 import KVCore
 import RaftCore
 
-/// The question of a member that has no data, or doubts whose it is: who am I, and who are you?
+/// A request for the cluster and member IDs that belong to some peer URLs. A member sends it when
+/// it has no data or suspects a duplicate bootstrap.
 ///
-/// Layout: magic (8 bytes), count u32, peer URLs × {length u32, UTF-8}. `00d0c9c` closes the connection.
+/// Layout: magic (8 bytes), count u32, peer URLs × {length u32, UTF-8}. Release `00d0c9c` closes
+/// the connection instead of responding.
 struct PeerJoin: Equatable, Sendable {
     private static let magic = Array("MARTJOIN".utf8)
 
-    /// Where the member is to be reached, as its flags say.
+    /// The sender's advertised peer URLs.
     var peerURLs: [String]
 
     init(peerURLs: [String]) { self.peerURLs = peerURLs }
 
     func encoded() -> [UInt8] { Self.magic + [UInt8](texts: peerURLs) }
 
-    /// Reads a question; nil if the bytes are none.
+    /// Decodes a request. Returns nil if the frame is not one.
     init?(_ frame: [UInt8]) {
         guard frame.starts(with: Self.magic),
             let urls = try? frame.dropFirst(Self.magic.count).parsed({
@@ -26,25 +28,26 @@ struct PeerJoin: Equatable, Sendable {
         peerURLs = urls
     }
 
-    /// The member that a data directory is on record for.
+    /// A member that has already run, with its recorded data directory.
     struct Occupant: Equatable, Sendable {
         var clusterID: UInt64
         var memberID: MemberID
         var name: String
         var directoryID: [UInt8]
-        /// Whether the one that says so has a leader: its cluster lives.
+        /// Whether the responder has a leader, which shows that its cluster is live.
         var hasLeader: Bool
     }
 
-    /// Layout: kind u8, then the fields in their order.
+    /// The response to a join request. Layout: kind u8, then the fields in order.
     enum Answer: Equatable, Sendable {
         /// The member was added and has never been started.
         case welcome(clusterID: UInt64, memberID: MemberID, membership: MembershipRecord)
-        /// Nobody was added with one of these URLs; the members have others.
+        /// No member has any of the requested URLs. `members` lists the members' URLs.
         case unknown(members: [String])
-        /// The member that has the URL has been started with a directory.
+        /// The member with this URL has already run with a data directory.
         case taken(Occupant)
-        /// Whoever answers has no data either, and begins with these ids as soon as all others answer.
+        /// The responder has no data either, and will bootstrap with these IDs once all peers
+        /// respond.
         case founding(clusterID: UInt64, memberID: MemberID)
 
         func encoded() -> [UInt8] {
@@ -73,7 +76,7 @@ struct PeerJoin: Equatable, Sendable {
             return bytes
         }
 
-        /// Reads an answer; nil if the bytes are none.
+        /// Decodes a response. Returns nil if the frame is malformed.
         init?(_ frame: [UInt8]) {
             let answer = try? frame[...].parsed { reader throws(MalformedBytes) -> Answer in
                 switch try reader.integer(UInt8.self) {
@@ -83,7 +86,7 @@ struct PeerJoin: Equatable, Sendable {
                     )
                     let record = [UInt8](try reader.lengthPrefixed())
                     guard let membership = MembershipRecord.decode(record[...]) else {
-                        throw MalformedBytes("the membership is unreadable")
+                        throw MalformedBytes("the membership record is malformed")
                     }
                     return .welcome(clusterID: cluster, memberID: member, membership: membership)
                 case 1: return .unknown(members: try reader.texts())
@@ -97,7 +100,7 @@ struct PeerJoin: Equatable, Sendable {
                 case 3:
                     return .founding(
                         clusterID: try reader.integer(), memberID: try reader.integer())
-                case let other: throw MalformedBytes("unknown answer \(other)")
+                case let other: throw MalformedBytes("unknown response \(other)")
                 }
             }
             guard let answer else { return nil }

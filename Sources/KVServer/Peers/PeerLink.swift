@@ -5,30 +5,33 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// The connection this member opened to one peer, kept up for as long as the peer is a member.
+/// The outbound connection to one peer, which is kept open for as long as the peer is a member.
 ///
-/// What it reports of a break is the evidence that failover rests on: a process that died resets
-/// its connections, and its port refuses. A peer that is only slow, or behind a broken network,
-/// doesn't refuse. While a process dies the kernel may close its connections before its listening
-/// socket, so that the first reconnect still succeeds and is reset: the refusal counts whenever it
-/// comes, as long as the peer hasn't said welcome again.
+/// Fast failover relies on its reports. When a process dies, its connections are reset and its port
+/// refuses new ones, which never happens for a slow peer or a broken network. The kernel may close
+/// a dying process's connections before its listening socket, so the first reconnect can succeed
+/// and then be reset. A refused connection is therefore evidence at any time until the peer's next
+/// welcome.
 final class PeerLink {
-    /// What a link reports.
+    /// An event that the link reports to its owner.
     enum Report {
-        /// The peer says who it is, and what is on record of this member's directory.
+        /// The peer accepted the hello, and sent its profile and its record of this member's
+        /// directory.
         case connected(PeerProfile, record: DirectoryRecord?)
         case disconnected
-        /// Nobody listens there: the link broke and a reconnect was refused, or the first attempt was.
+        /// The peer's port refused a connection, either at the first attempt or after the link
+        /// broke.
         case processGone
-        /// The peer won't have this member.
+        /// The peer rejected this member's hello.
         case refused
-        /// The peer says that this member was removed from the cluster.
+        /// The peer reported that this member was removed from the cluster.
         case removed
     }
 
-    /// Unsent bytes at which a peer counts as not reading: the window of consensus is far smaller.
+    /// The backlog at which a peer is considered to have stopped reading. Raft's flow control
+    /// window is far smaller.
     static let maxUnsentBytes = 64 << 20
-    /// A link at rest keeps no larger buffer than this.
+    /// The largest send buffer that is retained for reuse.
     private static let keptBufferBytes = 256 << 10
     private static let retryDelays: [TimeAmount] = [
         .milliseconds(1), .milliseconds(10), .milliseconds(20), .milliseconds(50),
@@ -39,16 +42,17 @@ final class PeerLink {
     /// The peer's URLs. After a failed connection attempt the next one is tried.
     let endpoints: [Endpoint]
     private var endpointIndex = 0
-    /// Only a refusal at the URL that worked last shows that the process is gone.
+    /// The URL that worked last. Only a refused connection there shows that the process is gone.
     private var lastWorkingIndex = 0
-    /// The URL that the peer itself gave last, if it is not among `endpoints`. It is tried after them.
+    /// The URL from the peer's latest hello, if it is not among `endpoints`. It is tried after
+    /// them.
     private var announced: Endpoint?
     var endpoint: Endpoint {
         endpointIndex < endpoints.count ? endpoints[endpointIndex] : announced ?? endpoints[0]
     }
     private let dialer: PeerDialer
     private var loop: SocketLoop { dialer.loop }
-    /// What is said when a connection is open; it changes.
+    /// Builds the hello for each new connection, because its content changes over time.
     private let hello: () -> PeerHello
     private let logger: Logger
     private let report: (Report) -> Void
@@ -60,15 +64,15 @@ final class PeerLink {
     @exclusivity(unchecked) private var unsent = ByteBuffer()
     private var isClosed = false
     private var lastRefusal = ""
-    /// What is counted, from the link's beginning.
+    /// The link's counters since its creation.
     @exclusivity(unchecked) private(set) var meter = PeerMeter()
     private static let echoInterval = TimeAmount.seconds(1)
-    /// When the peer was asked for an echo that hasn't come.
+    /// The time at which the outstanding echo request was sent.
     private var askedForEcho: NIODeadline?
-    /// How long that echo has been awaited, not counting pauses of this process.
+    /// How long the echo has been outstanding, not counting pauses of this process.
     private var silence: TimeAmount = .zero
-    /// Doubles when a silent connection is replaced: on a slow link, an echo may just be waiting
-    /// behind entries.
+    /// The multiplier for the echo timeout. It doubles when a silent connection is replaced,
+    /// because on a slow link an echo may just be queued behind entries.
     private var silenceFactor: Int = 1
     private static let maxSilenceFactor: Int = 16
 
@@ -100,7 +104,7 @@ final class PeerLink {
     func flush() {
         guard let channel, isWelcome, unsent.readableBytes > 0 else { return }
         guard channel.isWritable else {
-            logger.warning("the peer doesn't read; closing the link to it")
+            logger.warning("the peer has stopped reading; closing the connection to it")
             channel.abort()
             return
         }
@@ -108,13 +112,14 @@ final class PeerLink {
         swap(&bytes, &unsent)
         meter.sentBytes &+= UInt64(bytes.readableBytes)
         channel.writeDirectly(bytes)
-        // Mostly all is written by now, and the buffer serves again.
+        // The bytes have usually been written by now, so the buffer can be reused.
         guard isWelcome, bytes.capacity <= Self.keptBufferBytes else { return }
         bytes.clear(minimumCapacity: bytes.capacity)
         unsent = bytes
     }
 
-    /// Lets go of a peer that is of no use as it is; it is tried again, and the reason told once.
+    /// Closes the connection to an incompatible peer. The link reconnects, and logs each reason
+    /// once.
     func refuse(_ reason: String) {
         if reason != lastRefusal { logger.error("\(reason)") }
         lastRefusal = reason
@@ -128,13 +133,13 @@ final class PeerLink {
 
     // MARK: - Connecting
 
-    /// Takes note of the URL in the peer's hello. Otherwise a member could stay behind for ever:
+    /// Records the URL in the peer's hello. Without it, a member could lag behind forever:
     ///
-    /// 1. The peer's URL is updated, and this member does not apply that yet.
+    /// 1. The peer's URL is updated, and this member has not applied the update yet.
     /// 2. The peer restarts at its new URL, and becomes the leader.
     /// 3. This member's responses go to the old URL, so it never learns that the update committed.
     func noteAnnounced(_ url: Endpoint) {
-        // A failure over TLS never leads to a plaintext connection.
+        // Never fall back from TLS to plaintext.
         guard !endpoints.contains(url), url.isSecure || !endpoints[0].isSecure else { return }
         announced = url
     }
@@ -156,15 +161,15 @@ final class PeerLink {
             active: { [weak self] channel in self?.opened(channel) },
             frame: { [weak self] channel, frame in self?.answered(channel, frame) },
             malformed: { [weak self] _, reason in
-                self?.logger.warning("the peer sent garbage: \(reason)")
+                self?.logger.warning("the peer sent a malformed frame: \(reason)")
             },
             inactive: { [weak self] channel in self?.broke(channel) })
     }
 
     private func opened(_ channel: Channel) {
-        // `PeerDialer` makes no other.
+        // `PeerDialer` creates only `SocketChannel`s.
         self.channel = (channel as! SocketChannel)
-        // From then on the channel isn't writable.
+        // Above the high watermark the channel becomes unwritable, which `flush` checks.
         try? channel.syncOptions?.setOption(
             .writeBufferWaterMark,
             value: .init(low: Self.maxUnsentBytes / 2, high: Self.maxUnsentBytes))
@@ -175,11 +180,11 @@ final class PeerLink {
         }
     }
 
-    /// The peer sent a frame of this size on its own link.
+    /// Counts a frame received from the peer on its inbound connection.
     func noteReceived(byteCount: Int) { meter.receivedBytes &+= UInt64(byteCount) }
 
-    /// Measures a round trip now and then, and replaces the connection if the peer stays silent: a
-    /// proxy may acknowledge bytes that it never delivers.
+    /// Measures the round-trip time periodically, and replaces the connection if the peer stays
+    /// silent, because a proxy may acknowledge bytes that it never delivers.
     private func askForEcho(on asked: SocketChannel) {
         guard channel === asked, isWelcome else { return }
         if askedForEcho == nil {
@@ -223,14 +228,14 @@ final class PeerLink {
             }
         case .refused(let reason):
             if reason != lastRefusal {
-                logger.error("the peer refuses this member: \(reason)")
+                logger.error("the peer rejected this member: \(reason)")
             }
             lastRefusal = reason
             channel.close(promise: nil)
             report(.refused)
         case .removed: report(.removed)
         case nil:
-            logger.error("what answers there is no Martlet member")
+            logger.error("the server at the peer URL is not a Martlet member; check the URL")
             channel.close(promise: nil)
         }
     }
@@ -241,7 +246,7 @@ final class PeerLink {
             error.isRefusal
         {
             isKnownToBeGone = true
-            logger.info("the peer isn't running: its port refuses connections")
+            logger.info("the peer is not running: its port refuses connections")
             report(.processGone)
         }
         tryNextEndpoint()
@@ -256,7 +261,7 @@ final class PeerLink {
             isWelcome = false
             report(.disconnected)
             attempts = 0
-            connect()  // At once: a refusal now is evidence.
+            connect()  // Without delay: a refused connection shows that the process died.
         } else {
             tryNextEndpoint()
         }

@@ -5,28 +5,28 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// Accepts the connections of other members, checks who they are, and passes their frames on.
+/// Accepts connections from other members, checks their identity, and delivers their frames.
 final class PeerListener {
-    /// What a listener's owner decides and takes.
+    /// The decisions and events that the listener delegates to its owner.
     struct Callbacks {
-        /// Why the sender of a hello isn't welcome; nil when it is.
+        /// Returns the reason to reject a hello, or nil to accept it.
         var refusal: (PeerHello) -> String?
-        /// What is on record of a member's directory.
+        /// Returns the cluster's record of a member's data directory.
         var record: (MemberID) -> DirectoryRecord?
-        /// Takes a hello that is welcome, before anything else from its sender.
+        /// Called with an accepted hello, before any other frame from its sender.
         var greeted: (PeerHello) -> Void
-        /// Whether a member was removed for good.
+        /// Returns whether a member was permanently removed.
         var isRemoved: (MemberID) -> Bool
-        /// What somebody hears that wants to join, by its peer URLs; nil for nothing.
+        /// Returns the response to a join request with these peer URLs, or nil to send none.
         var join: ([String]) -> PeerJoin.Answer?
         var restore: (RestoreInquiry) -> RestoreRecord?
         var fence: (Fence) -> FenceResponse?
         var frame: (MemberID, [UInt8]) -> Void
-        /// A connection that will carry a snapshot; its frames go to the returned receiver.
+        /// Returns the receiver for the frames of a snapshot connection, or nil to reject it.
         var snapshot: (Channel, MemberID) -> SnapshotReceiver?
     }
 
-    /// Connections that haven't said hello within this time are closed.
+    /// Connections that send no hello within this time are closed.
     private let helloTimeout: TimeAmount
 
     private let loop: SocketLoop
@@ -39,17 +39,19 @@ final class PeerListener {
     private var servers: [SocketListener] = []
     private var processes: [MemberID: Processes] = [:]
 
-    /// Which processes have spoken as a member. One that was succeeded is dead, unless a copy of its
-    /// data directory is running: then the two would take each other's connection away for ever. The one
-    /// that is on record is the member; an older copy ends as soon as it hears of that.
+    /// The incarnations that have connected as one member.
+    ///
+    /// A replaced process is normally dead. If a copy of its data directory is running, however,
+    /// the two processes would replace each other's connection forever. The incarnation on record
+    /// therefore wins, and the older copy exits once it learns of that record.
     private struct Processes {
-        /// Former ones that are remembered.
+        /// The number of former incarnations to retain.
         static let maxFormer = 64
 
         var incarnation: UInt64
         var former: [UInt64] = []
 
-        /// False if another process has succeeded this one, and it isn't the one on record.
+        /// Admits an incarnation, unless it has been replaced and is not the one on record.
         mutating func admits(_ newer: UInt64, onRecord: UInt64?) -> Bool {
             guard newer != incarnation else { return true }
             guard newer == onRecord || !former.contains(newer) else { return false }
@@ -80,7 +82,7 @@ final class PeerListener {
 
     /// Binds the addresses.
     ///
-    /// - Throws: what `SocketListener` throws of the first that can't be bound.
+    /// - Throws: The `SocketListener` error for the first address that cannot be bound.
     func listen(on endpoints: [Endpoint], security: ListenerSecurity?) throws {
         let callbacks = handlerCallbacks
         servers = try SocketListener.all(
@@ -96,14 +98,15 @@ final class PeerListener {
         for connection in connections.values { connection.channel.close(promise: nil) }
     }
 
-    /// Ends the connections of all members, and keeps listening.
+    /// Closes the connections of all members, and keeps listening.
     func disconnectMembers() {
         for connection in connections.values where connection.sender != nil {
             connection.channel.close(promise: nil)
         }
     }
 
-    /// Ends the main connection of a member that broke the protocol; it will connect anew.
+    /// Closes a member's main connection, for example after a protocol violation. The member
+    /// reconnects.
     func closeMain(of member: MemberID) {
         guard let key = mainConnections[member] else { return }
         connections[key]?.channel.close(promise: nil)
@@ -125,7 +128,7 @@ final class PeerListener {
         let key = ObjectIdentifier(channel)
         connections[key] = Connection(channel: channel)
         let guarded = NIOLoopBound(self, eventLoop: loop)
-        // The timer holds the channel: otherwise a later connection could get the same key.
+        // The timer retains the channel, so that a later connection cannot get the same key.
         loop.scheduleTask(in: helloTimeout) {
             guard let connection = guarded.value.connections[key], connection.sender == nil else {
                 return
@@ -182,7 +185,7 @@ final class PeerListener {
         }
         guard let hello = PeerHello(frame) else {
             logger.warning(
-                "closing a peer connection: it began with something else than a hello",
+                "closing a peer connection: its first frame is not a hello",
                 metadata: ["from": "\(channel.remoteAddress?.text ?? "?")"])
             channel.close(promise: nil)
             return
@@ -193,7 +196,7 @@ final class PeerListener {
             return
         }
         if let reason = callbacks.refusal(hello) ?? refusalOfCopy(hello) {
-            logger.warning("refusing a peer: \(reason)")
+            logger.warning("rejecting a peer: \(reason)")
             answer(.refused(reason: reason), on: channel)
             channel.close(promise: nil)
             return
@@ -201,8 +204,8 @@ final class PeerListener {
         connections[key]!.sender = hello.sender
         switch hello.kind {
         case .main:
-            // A newer connection replaces an older one: frames of a process that died, still
-            // under way, must not arrive among those of its successor.
+            // A new connection replaces the old one, so that in-flight frames of a dead process
+            // cannot interleave with those of its successor.
             if let old = mainConnections[hello.sender] {
                 connections[old]?.channel.close(promise: nil)
                 connections[old] = nil
@@ -210,7 +213,7 @@ final class PeerListener {
             mainConnections[hello.sender] = key
         case .snapshot:
             guard let receiver = callbacks.snapshot(channel, hello.sender) else {
-                answer(.refused(reason: "a snapshot is being received already"), on: channel)
+                answer(.refused(reason: "another snapshot is already being received"), on: channel)
                 channel.close(promise: nil)
                 return
             }
@@ -229,8 +232,8 @@ final class PeerListener {
             .admits(hello.incarnation, onRecord: callbacks.record(hello.sender)?.start)
         guard !admits else { return nil }
         return """
-            another process has come as member \(String(hello.sender, radix: 16)) since; a copy of its \
-            data directory is running somewhere. Stop one of the two
+            another process has since connected as member \(String(hello.sender, radix: 16)), so \
+            a copy of its data directory is running; stop one of the two
             """
     }
 

@@ -1,16 +1,16 @@
-/// What is counted of the link to one peer.
+/// The traffic counters and round-trip times of the link to one peer.
 struct PeerMeter {
     var sentBytes: UInt64 = 0
     var receivedBytes: UInt64 = 0
-    /// Attempts to connect, lost connections and dropped frames.
+    /// The number of failed connection attempts, lost connections and dropped frames.
     var failures: UInt64 = 0
     var roundTrips = Histogram(from: 0.0001, doubled: 15)
-    /// The latest round trips on the current connection.
+    /// The most recent round-trip times on the current connection.
     var recentMicroseconds: [UInt64] = []
 
     private static let recentCount: ClosedRange<Int> = 3...8
 
-    /// The shortest recent round trip, which shows the distance rather than the load.
+    /// The shortest recent round-trip time, which reflects network distance rather than load.
     var roundTripMicroseconds: UInt64? {
         Self.recentCount.contains(recentMicroseconds.count) ? recentMicroseconds.min() : nil
     }
@@ -23,12 +23,12 @@ struct PeerMeter {
     }
 }
 
-/// A question that a peer's process sends back as it came (`PeerAbilities.echoes`).
+/// A ping that the peer's process sends back unchanged (`PeerAbilities.echoes`).
 ///
-/// The kernel's own estimate of a round trip won't do: on a connection that is written to from one side
-/// only, it has the 40 ms in it by which the other kernel may delay its acknowledgements.
+/// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
+/// ms of delayed acknowledgement.
 enum PeerEcho {
-    /// The first byte of no other frame on a link that is open.
+    /// No other frame on an established link starts with this byte.
     private static let tag: UInt8 = 0xff
 
     static let frame: [UInt8] = [tag]

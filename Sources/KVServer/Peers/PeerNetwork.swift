@@ -6,51 +6,54 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// All connections to other members: one link out and one in per peer, and one more for each
-/// snapshot under way. Lives on the replica's event loop.
+/// Manages the connections to other members: one outbound and one inbound per peer, and one more
+/// for each snapshot transfer. Use it only on the replica's event loop.
 final class PeerNetwork {
     private let identity: DirectoryIdentity
     private let incarnation: UInt64
     private let settings: ReplicaSettings
     private let loop: SocketLoop
     private let security: ConnectionSecurity
-    /// Reads the snapshots that are sent, piece by piece.
+    /// Reads the chunks of outgoing snapshots.
     private let readDisk: DiskThread
     private let directory: String
-    /// Writes and loads those that come: whoever sends one waits for each piece, and so must not
-    /// wait for this member's own. Most members never receive any.
+    /// Writes and loads incoming snapshots. It is a separate thread because the sender waits for
+    /// each chunk, which must not queue behind this member's own snapshot. It is lazy because most
+    /// members never receive one.
     private lazy var receivingDisk = DiskThread(directory: directory, isBulk: true)
     private let logger: Logger
-    /// Links are few: to look along a row of them takes less than a hash.
+    /// The outbound links. There are so few that a linear search is faster than hashing.
     @exclusivity(unchecked) private var links: [PeerLink] = []
-    /// Something was sent on a link since the last flush.
+    /// Whether a frame was queued on any link since the last flush.
     @exclusivity(unchecked) private var isUnflushed = false
     private var listener: PeerListener?
     private var members: [ClusterMember] = []
-    /// Who said hello as a member and isn't known as one. This member is behind then: it was away while
-    /// the other was added, or its leader's snapshot is older than that. It can only catch up if it answers.
+    /// Peers that sent a hello but are not in this member's membership. This member is then behind:
+    /// it was down while they were added, or its leader's snapshot predates them. It must respond
+    /// to them to catch up.
     private var strangers: [ClusterMember] = []
-    /// More than are added while one member is away.
+    /// This exceeds the number of members plausibly added while one member is down.
     private static let maxStrangers = 16
     private var removedIDs: [MemberID] = []
     private var rulesVersion = ClusterRules.firstVersion
     private var snapshotReceiver: SnapshotReceiver?
-    /// Where events go; set once, before anything is connected.
+    /// Delivers events to the replica. It is set once, before any connection is made.
     @exclusivity(unchecked) var deliver: (ReplicaEvent) -> Void = { _ in }
-    /// What is on record of a member's data directory.
+    /// Returns the cluster's record of a member's data directory.
     var directoryRecord: (MemberID) -> DirectoryRecord? = { _ in nil }
-    /// This member was removed from the cluster, as it has found or as another says. Called once.
+    /// Called once when this member learns of its removal, from its own state or from a peer.
     var wasRemoved: () -> Void = {}
     private var hasToldOfRemoval = false
-    /// The data directory that a member has on record, and whether there is a leader.
+    /// Returns a member's recorded directory ID, and whether this member has a leader.
     var onRecord: (MemberID) -> (directoryID: [UInt8], hasLeader: Bool) = { _ in ([], false) }
-    /// Somebody at this address and this member refuse each other.
+    /// Called when the peer at an endpoint rejects this member, or is rejected as part of another
+    /// cluster.
     var wasRefused: (Endpoint) -> Void = { _ in }
     /// Set if the cluster began with a restore for several members.
     var restore: RestoreCoordinator?
     /// Handles a restored cluster's request to fence this member.
     var fence: (Fence) -> FenceResponse? = { _ in nil }
-    /// Why this member has no contact with its peers; nil unless it is fenced.
+    /// The reason why this member is isolated from its peers; nil unless it is fenced.
     private var isolationReason: String?
 
     init(
@@ -68,9 +71,9 @@ final class PeerNetwork {
         self.logger = logger
     }
 
-    /// Listens and connects.
+    /// Starts listening and connects to the peers.
     ///
-    /// - Throws: what `SocketListener` throws of an address that can't be bound.
+    /// - Throws: The `SocketListener` error for an address that cannot be bound.
     func start(
         listeningOn endpoints: [Endpoint], status: MemberStatus
     ) throws {
@@ -106,7 +109,7 @@ final class PeerNetwork {
         if snapshotReceiver != nil { receivingDisk.close() }
     }
 
-    /// Ends all contact with the other members, for the rest of this process.
+    /// Closes all peer links and rejects new ones until this process exits.
     func isolate(reason: String) {
         isolationReason = reason
         restore?.close()
@@ -137,36 +140,33 @@ final class PeerNetwork {
         deliver(.peerFrame(peer, frame))
     }
 
-    /// What is counted of the link to each peer.
+    /// The counters of the link to each peer.
     var meters: [(peer: MemberID, meter: PeerMeter)] { links.map { ($0.peer, $0.meter) } }
 
     func fault(_ fault: PeerFault, of peer: MemberID) {
         logger.warning(
-            "a peer sent what no member sends: \(fault.reason)",
+            "a peer violated the protocol: \(fault.reason)",
             metadata: ["peer": "\(String(peer, radix: 16))"])
         listener?.closeMain(of: peer)
     }
 
-    /// Lets go of a peer whose program can't follow the others.
+    /// Disconnects a peer whose release does not support the cluster version.
     func tooOld(_ peer: MemberID) { link(to: peer)?.refuse(needsUpgrade(peer)) }
 
     private func needsUpgrade(_ peer: MemberID) -> String {
         let name = members.first { $0.id == peer }?.name ?? ""
         return """
-            member \(String(peer, radix: 16)) ("\(name)") runs a version that can't follow this cluster, \
-            which has gone on to version \(rulesVersion) of its rules: start it with the version that the \
-            others run
+            member \(String(peer, radix: 16)) ("\(name)") runs a release that does not support \
+            cluster version \(rulesVersion); upgrade it to the release that the other members run
             """
     }
 
-    /// Connects to members that are new and lets go of those that are gone.
+    /// Connects to added members and disconnects from removed ones.
     func membersChanged(_ status: MemberStatus) {
         if status.rulesVersion > rulesVersion, !members.isEmpty {
             logger.info(
-                """
-                all members follow version \(status.rulesVersion) of the cluster's rules: versions of \
-                Martlet that don't know it can't take part any more
-                """)
+                "cluster version raised to \(status.rulesVersion); older releases can no longer join"
+            )
         }
         members = status.members
         removedIDs = status.removedIDs
@@ -224,12 +224,13 @@ final class PeerNetwork {
         links.removeAll(where: isGone)
         for link in gone {
             link.close()
-            // It hears the reason when it connects anew.
+            // The peer learns of its removal when it reconnects.
             listener?.closeMain(of: link.peer)
         }
     }
 
-    /// Gets to know a member that this one hasn't heard of, by what it says of itself.
+    /// Adds a link to an unknown member, using the URL in its hello. Returns false if the URL is
+    /// invalid.
     private func meet(_ hello: PeerHello) -> Bool {
         if strangers.contains(where: { $0.id == hello.sender && $0.peerURLs == [hello.url] }) {
             return true
@@ -237,7 +238,7 @@ final class PeerNetwork {
         let stranger = ClusterMember(id: hello.sender, peerURLs: [hello.url], role: .learner)
         guard stranger.endpoint != nil else { return false }
         logger.info(
-            "a member that this one doesn't know yet",
+            "connecting to a peer that is not yet in this member's membership",
             metadata: ["peer": "\(String(hello.sender, radix: 16))", "endpoint": "\(hello.url)"])
         strangers.removeAll { $0.id == stranger.id }
         strangers = strangers.suffix(Self.maxStrangers - 1) + [stranger]
@@ -245,12 +246,14 @@ final class PeerNetwork {
         return true
     }
 
-    /// What a member that is to be started hears; nil if this one doesn't know the others yet.
+    /// Returns the response to a join request, or nil if this member cannot give one, for example
+    /// because it has no membership yet.
     private func answer(toJoinerAt urls: [String]) -> PeerJoin.Answer? {
         guard !members.isEmpty, isolationReason == nil, restore?.isActive ?? true else {
             return nil
         }
-        // As people type them, and with TLS or without: a cluster may be on its way from one to the other.
+        // Ignore case and scheme: operators type these URLs, and the cluster may be migrating to or
+        // from TLS.
         func endpoints(_ urls: [String]) -> Set<String> {
             Set(urls.compactMap { try? Endpoint($0.lowercased(), flag: "a peer URL").address })
         }
@@ -282,42 +285,43 @@ final class PeerNetwork {
             record: directoryRecord(peer))
     }
 
-    /// Why a hello isn't accepted. The text is logged on both sides.
+    /// Returns the reason to reject a hello, or nil to accept it. Both sides log the text.
     private func refusal(of hello: PeerHello) -> String? {
         if let isolationReason { return isolationReason }
         let sender = String(hello.sender, radix: 16)
         guard hello.lowestVersion <= PeerHello.version, PeerHello.version <= hello.highestVersion
         else {
             return """
-                member \(sender) speaks peer protocol \(hello.lowestVersion) to \
-                \(hello.highestVersion), this one \(PeerHello.version)
+                member \(sender) supports peer protocol versions \(hello.lowestVersion) to \
+                \(hello.highestVersion), but this member uses \(PeerHello.version)
                 """
         }
         guard hello.clusterID == identity.clusterID else {
             if let endpoint = try? Endpoint(hello.url, flag: "a peer URL") { wasRefused(endpoint) }
             return """
-                member \(sender) belongs to cluster \(String(hello.clusterID, radix: 16)), this one to \
-                \(String(identity.clusterID, radix: 16)); check --initial-cluster and \
-                --initial-cluster-token
+                member \(sender) belongs to cluster \(String(hello.clusterID, radix: 16)), but \
+                this member belongs to \(String(identity.clusterID, radix: 16)); check \
+                --initial-cluster and --initial-cluster-token
                 """
         }
         guard hello.receiver == identity.memberID else {
             return """
-                member \(sender) looks for \(String(hello.receiver, radix: 16)) here, but this is \
-                \(String(identity.memberID, radix: 16)); check the peer URLs
+                member \(sender) expects member \(String(hello.receiver, radix: 16)) at this URL, \
+                but this is \(String(identity.memberID, radix: 16)); check the peer URLs
                 """
         }
         guard hello.abilities.rulesVersion >= rulesVersion else {
             return needsUpgrade(hello.sender)
         }
         guard let known = members.first(where: { $0.id == hello.sender }) else {
-            return meet(hello) ? nil : "\(sender) is no member of this cluster; was it removed?"
+            return meet(hello)
+                ? nil : "\(sender) is not a member of this cluster; check whether it was removed"
         }
         let directory = hello.directoryID.bytes
         if !known.directoryID.isEmpty, known.directoryID != directory {
             return """
-                member \(sender) came back with another data directory; what it promised is lost with \
-                the old one. Remove it and add it again
+                member \(sender) restarted with a different data directory, so its votes and \
+                acknowledged entries are lost; remove the member and add it again
                 """
         }
         return nil
@@ -344,14 +348,14 @@ final class PeerNetwork {
             switch delivery {
             case .taken: self?.logger.info("snapshot sent", metadata: metadata)
             case .failed(let reason):
-                self?.logger.warning("a snapshot could not be sent: \(reason)", metadata: metadata)
+                self?.logger.warning("cannot send a snapshot: \(reason)", metadata: metadata)
             }
             self?.deliver(.snapshotSent(to: peer, succeeded: delivery == .taken))
         }.start(to: link.endpoint)
     }
 
     private func receiver(on channel: Channel, from peer: MemberID) -> SnapshotReceiver {
-        // A newer one replaces it: the sender of the old one may be gone without a word.
+        // A new transfer replaces the old one, whose sender may have vanished without closing it.
         snapshotReceiver?.abandon()
         logger.info(
             "receiving a snapshot", metadata: ["peer": "\(String(peer, radix: 16))"])
@@ -367,19 +371,20 @@ final class PeerNetwork {
 }
 
 extension ClusterMember {
-    /// Where the member's peers connect to it.
+    /// The member's first peer URL; nil if it is missing or invalid.
     fileprivate var endpoint: Endpoint? {
         peerURLs.first.flatMap { try? Endpoint($0, flag: "a member's peer URL") }
     }
 
-    /// The URLs to dial, in order. A failure over TLS never leads to a plaintext connection.
+    /// The URLs to dial, in order. All have the first URL's scheme, so TLS never falls back to
+    /// plaintext.
     fileprivate var endpoints: [Endpoint] {
         Endpoint.all(peerURLs).filter { $0.isSecure == endpoint?.isSecure }
     }
 }
 
 extension DirectoryID {
-    /// The id as the member table keeps it.
+    /// The ID in the form stored in the member table.
     var bytes: [UInt8] {
         [high, low].flatMap { half in
             (0..<8).map { UInt8(truncatingIfNeeded: half >> (56 - 8 * $0)) }

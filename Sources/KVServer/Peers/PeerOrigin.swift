@@ -8,11 +8,11 @@ import NIOCore
 import SecureTransport
 import SocketTransport
 
-/// Whether a member's certificate speaks for the address that its connection comes from, as etcd demands
+/// Checks that a peer's certificate covers the address that it connects from, as etcd requires
 /// unless `--peer-skip-client-san-verification` is set.
 enum PeerOrigin {
-    /// Asks the resolver where only names stand in the certificate, on a thread of its own: it may block
-    /// for seconds.
+    /// Returns the check for the TLS gate. If the certificate has host names but not the address,
+    /// it queries the resolver on another thread, because a lookup may block for seconds.
     static func approval(on loop: SocketLoop) -> TLSServerGate.Approval {
         { facts, address, judged in
             guard let address, let ip = address.ipAddress else { return judged(nil) }
@@ -44,7 +44,8 @@ enum PeerOrigin {
         return resolvesToAddress || pointerRecords(of: ip).contains(where: matches)
     }
 
-    /// As in etcd, a wildcard covers any number of labels of a reverse name.
+    /// Returns whether the certificate covers a reverse DNS name. As in etcd, a wildcard matches
+    /// any number of labels.
     static func covers(_ names: CertificateNames, reverseName: String) -> Bool {
         let host = (reverseName.last == "." ? reverseName.dropLast() : reverseName[...])
             .lowercased()
@@ -54,7 +55,7 @@ enum PeerOrigin {
         }
     }
 
-    /// All names and aliases of an address in a hosts file.
+    /// Returns all names and aliases of an address in a hosts file.
     static func hostNames(of address: IPAddress, in hostsFile: String) -> [String] {
         hostsFile.split(whereSeparator: \.isNewline).flatMap { line -> [String] in
             let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)

@@ -3,7 +3,7 @@ import RaftCore
 import Replica
 
 extension MemberDetails {
-    /// Adds this member's zone and priority, and what it knows about its peers.
+    /// Adds this member's zone and priority, and each peer's placement, round-trip time and lag.
     mutating func addPlacement(_ replica: ReplicaLoop, _ network: PeerNetwork) {
         let own: MemberPlacement = replica.placement
         let lags: [MemberID: ReplicationLag.Lag] = replica.peerLags

@@ -12,7 +12,7 @@ import ServiceProcess
 final class RestoreCoordinator: @unchecked Sendable {
     /// How often the replica's progress is examined.
     private static let pollInterval = TimeAmount.milliseconds(50)
-    /// The pause between a response from a member and the next request to it.
+    /// The delay between a member's response and the next request to it.
     private static let requestPause = TimeAmount.milliseconds(250)
 
     private var session: RestoreSession
@@ -27,8 +27,8 @@ final class RestoreCoordinator: @unchecked Sendable {
     private var isClosed = false
 
     /// - Parameters:
-    ///   - source: the cluster that this member fences, if any.
-    ///   - yielded: called once, when the member has durably given up its directory.
+    ///   - source: The cluster that this member fences, if any.
+    ///   - yielded: Called once, when the member has durably yielded to another member's restore.
     init(
         _ record: RestoreRecord, superseding source: UInt64?, directory: String,
         replica: ReplicaLoop, dialer: PeerDialer,
@@ -43,10 +43,10 @@ final class RestoreCoordinator: @unchecked Sendable {
         self.yielded = yielded
     }
 
-    /// Whether this member's side goes on, as far as is known.
+    /// Whether this member's restore is still active, as opposed to yielding to another.
     var isActive: Bool { session.arbiter.record.phase == .active }
 
-    /// To be called before the replica gets its first request.
+    /// Starts the exchange. Call it before the replica gets its first request.
     func start() { poll() }
 
     func close() { isClosed = true }
@@ -56,7 +56,8 @@ final class RestoreCoordinator: @unchecked Sendable {
         case .admission(let clusterID, let member):
             return step(.admission(clusterID: clusterID, member: member))
         case .exchange(let record):
-            // Only an initial member has a say, not another cluster that lists this member's URL.
+            // Accept records only from initial members, not from another cluster that lists this
+            // member's URL.
             let urls = Set(record?.own?.urls ?? [])
             if let record,
                 let index = session.durable.members.firstIndex(where: {
@@ -87,7 +88,7 @@ final class RestoreCoordinator: @unchecked Sendable {
         }
     }
 
-    /// Asks an initial member for its record, or else for the cluster that it serves.
+    /// Requests an initial member's restore record or, if it has none, its cluster ID.
     private func ask(_ endpoint: Endpoint, at index: Int) -> EventLoopFuture<RestoreSession.Input?>
     {
         RestoreInquiry.exchange(session.durable).send(to: endpoint, by: dialer)
@@ -109,7 +110,7 @@ final class RestoreCoordinator: @unchecked Sendable {
         do throws(LogError) {
             result = try replica.step(&session, input, disk: &disk)
         } catch {
-            logger.error("the state of the restore cannot be saved; retrying: \(error)")
+            logger.error("cannot save the restore state; retrying: \(error)")
         }
         report(replica.restoreGate)
         if session.durable.phase == .yielded {

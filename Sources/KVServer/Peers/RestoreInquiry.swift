@@ -3,14 +3,15 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// A request about a restore, on a peer connection of its own.
+/// A request about a restore, sent on a separate peer connection.
 ///
-/// Layout: magic (8 bytes), kind u8, then the fields. The response is a `RestoreRecord`, or one zero
-/// byte for none. Released versions close the connection.
+/// Layout: magic (8 bytes), kind u8, then the fields. The response is a `RestoreRecord`, or one
+/// zero byte for none. Older releases close the connection.
 enum RestoreInquiry: Equatable, Sendable {
-    /// Asks for the receiver's record, and brings the sender's if it has one.
+    /// Requests the receiver's record, and carries the sender's if it has one.
     case exchange(RestoreRecord?)
-    /// Asks to join the receiver's side as this member. The response is a record if it may.
+    /// Requests admission to the receiver's restored cluster. The response is a record if it is
+    /// granted.
     case admission(clusterID: UInt64, member: MemberID)
 
     private static let magic = Array("MARTREST".utf8)
@@ -26,7 +27,7 @@ enum RestoreInquiry: Equatable, Sendable {
         }
     }
 
-    /// Decodes a request; nil if the frame is none.
+    /// Decodes a request. Returns nil if the frame is not one.
     init?(_ frame: [UInt8]) {
         guard frame.starts(with: Self.magic), frame.count > Self.magic.count else { return nil }
         let body = Array(frame.dropFirst(Self.magic.count + 1))

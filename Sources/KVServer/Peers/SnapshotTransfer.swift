@@ -6,15 +6,15 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// Frames of a connection that carries a snapshot. After the welcome: one header, then pieces of
-/// the file in order, then an empty frame. The receiver answers with one byte when the file is
-/// durable (1) or couldn't be taken (0).
+/// The frames of a snapshot connection. After the welcome, the sender sends one header, the file's
+/// chunks in order, and an empty frame. The receiver responds with one byte: 1 when the file is
+/// durable, or 0 on failure.
 enum SnapshotFrames {
     static let pieceBytes = 256 << 10
-    /// How long a sender waits for a piece to leave, or for the receiver to have loaded it all.
+    /// The timeout for sending one chunk, or for the receiver to load the whole snapshot.
     static let patience = TimeAmount.seconds(60)
 
-    /// Leader's term, index of the snapshot.
+    /// Encodes the header: the leader's term, then the snapshot's index.
     static func header(term: Term, index: LogIndex) -> [UInt8] {
         var buffer = ByteBuffer()
         buffer.writeInteger(term, endianness: .little)
@@ -23,15 +23,15 @@ enum SnapshotFrames {
     }
 }
 
-/// How the sending of a snapshot ended.
+/// The outcome of sending a snapshot.
 enum SnapshotDelivery: Equatable, Sendable {
-    /// The peer has it on its disk.
+    /// The snapshot is durable on the peer.
     case taken
-    /// It doesn't, for this reason.
+    /// The transfer failed for this reason.
     case failed(String)
 }
 
-/// Streams one snapshot file to a peer over a connection of its own.
+/// Streams one snapshot file to a peer over a separate connection.
 final class SnapshotSender {
     private let dialer: PeerDialer
     private var loop: SocketLoop { dialer.loop }
@@ -63,9 +63,10 @@ final class SnapshotSender {
 
     func start(to endpoint: Endpoint) {
         let guarded = NIOLoopBound(self, eventLoop: loop)
-        // The kernel's patience is the longer one: it couldn't say why it gave up.
+        // The kernel's timeout is longer, so that the sender's own fires first and reports the
+        // cause.
         dialer.connect(to: endpoint, patience: patience * 2, callbacks)
-            .whenFailure { guarded.value.finish(.failed("it can't be reached: \($0)")) }
+            .whenFailure { guarded.value.finish(.failed("the peer is unreachable: \($0)")) }
     }
 
     // The connection keeps the sender alive until it is closed.
@@ -77,8 +78,10 @@ final class SnapshotSender {
                 self.write(self.hello.encoded())
             },
             frame: { _, frame in self.answered(frame) },
-            malformed: { _, reason in self.finish(.failed("it sent garbage: \(reason)")) },
-            inactive: { _ in self.finish(.failed("the connection broke")) })
+            malformed: { _, reason in
+                self.finish(.failed("the peer sent a malformed frame: \(reason)"))
+            },
+            inactive: { _ in self.finish(.failed("the connection was lost")) })
     }
 
     private func write(_ payload: [UInt8]) {
@@ -90,7 +93,7 @@ final class SnapshotSender {
     private func answered(_ frame: [UInt8]) {
         if isStreaming {
             let isTaken = frame.first == 1
-            finish(isTaken ? .taken : .failed("it could not take it, and its own log says why"))
+            finish(isTaken ? .taken : .failed("the peer could not store it; see the peer's log"))
             return
         }
         switch PeerWelcome(frame) {
@@ -99,12 +102,13 @@ final class SnapshotSender {
             write(SnapshotFrames.header(term: term, index: index))
             sendPiece(offset: 0)
         case .removed: finish(.failed("this member was removed from the cluster"))
-        case .refused(let reason): finish(.failed("it refused: \(reason)"))
-        case nil: finish(.failed("what answers there is no Martlet member"))
+        case .refused(let reason): finish(.failed("the peer rejected it: \(reason)"))
+        case nil: finish(.failed("the server at the peer URL is not a Martlet member"))
         }
     }
 
-    /// Reads the next piece in the background and sends it when the one before has left.
+    /// Reads a chunk in the background and sends it. The next chunk is read once this one is
+    /// written.
     private func sendPiece(offset: Int) {
         let guarded = NIOLoopBound(self, eventLoop: loop)
         let loop = loop
@@ -134,18 +138,19 @@ final class SnapshotSender {
         let guarded = NIOLoopBound(self, eventLoop: loop)
         channel.writeAndFlush(PeerFraming.frame(piece))
             .whenSuccess {
-                // The empty piece behind the last byte is the end.
+                // An empty chunk marks the end of the file.
                 if !piece.isEmpty { guarded.value.sendPiece(offset: offset + piece.count) }
             }
     }
 
-    /// A peer that vanished without closing its connection must not hold the transfer for ever.
+    /// Restarts the progress timeout, so that a peer that vanished without closing its connection
+    /// cannot block the transfer forever.
     private func watchProgress() {
         progressWatch?.cancel()
         let guarded = NIOLoopBound(self, eventLoop: loop)
         progressWatch = loop.scheduleTask(in: patience) { [patience] in
             let seconds = Double(patience.nanoseconds) / 1e9
-            guarded.value.finish(.failed("it took nothing for \(seconds) s"))
+            guarded.value.finish(.failed("the transfer made no progress for \(seconds) s"))
         }
     }
 
@@ -158,7 +163,7 @@ final class SnapshotSender {
     }
 }
 
-/// Takes one snapshot from a peer into a file of its own, verifies it, and gives it its name.
+/// Receives one snapshot from a peer into a temporary file, verifies it, and renames it into place.
 final class SnapshotReceiver {
     private let channel: Channel
     private let disk: DiskThread
@@ -203,7 +208,7 @@ final class SnapshotReceiver {
         }
     }
 
-    /// Nothing more is read from the peer until the piece is written.
+    /// Writes a chunk to the file. Reading from the peer pauses until the write completes.
     private func take(_ piece: [UInt8]) {
         let guarded = NIOLoopBound(self, eventLoop: channel.eventLoop)
         let channel = channel
@@ -265,8 +270,8 @@ final class SnapshotReceiver {
     private func fail(_ reason: String) {
         guard !isFinished else { return }
         isFinished = true
-        logger.warning("a snapshot from the leader could not be taken: \(reason)")
-        // On a full disk the log needs what the unfinished file has.
+        logger.warning("cannot store the snapshot from the leader: \(reason)")
+        // Remove the partial file, because on a full disk the log needs its space.
         disk.submit { disk in try? disk.remove(SnapshotName.incoming) }
         answer(0)
     }
@@ -277,7 +282,7 @@ final class SnapshotReceiver {
 
     func connectionClosed() { isFinished = true }
 
-    /// Gives up for another snapshot.
+    /// Aborts the transfer because a newer one replaces it.
     func abandon() {
         isFinished = true
         channel.close(promise: nil)

@@ -1,18 +1,18 @@
 import Replica
 import Settings
 
-/// How much history is kept when nobody compacts by hand.
+/// How much revision history automatic compaction retains.
 enum AutoCompaction: Equatable, Sendable {
-    /// What changed within this time.
+    /// Retain the revisions of this period.
     case periodic(microseconds: UInt64)
-    /// This many revisions.
+    /// Retain this number of revisions.
     case revisions(Int64)
 
-    /// Reads `--auto-compaction-mode` and `--auto-compaction-retention` as etcd does: a bare number is
-    /// one of hours or of revisions, and zero switches it off.
+    /// Parses `--auto-compaction-mode` and `--auto-compaction-retention` as etcd does. A bare
+    /// number means hours or revisions, and zero disables automatic compaction.
     ///
-    /// etcd also takes a length of time for a number of revisions, one for each nanosecond. Nobody can
-    /// mean that.
+    /// In revision mode etcd also accepts a duration, as one revision per nanosecond. That is never
+    /// intended, so it is rejected here.
     init?(_ settings: GivenSettings) throws(StartupError) {
         let text = settings.text("auto-compaction-retention")
         func refusal(_ remedy: String) -> StartupError {
@@ -22,13 +22,13 @@ enum AutoCompaction: Equatable, Sendable {
         let number = GoNumber.integer(text)
         if settings.text("auto-compaction-mode") == "revision" {
             guard let number, number >= 0 else {
-                throw refusal("in mode revision, write a number of revisions, such as 10000")
+                throw refusal("in revision mode, use a number of revisions, such as 10000")
             }
             if number == 0 { return nil }
             self = .revisions(number)
             return
         }
-        let remedy = "write a length of time such as 12h or 30m, or a whole number of hours"
+        let remedy = "use a duration such as 12h or 30m, or a whole number of hours"
         let time: Duration?
         if let number {
             time = number <= Int64.max / 3_600_000_000 ? .seconds(number * 3_600) : nil
@@ -40,7 +40,7 @@ enum AutoCompaction: Equatable, Sendable {
         self = .periodic(microseconds: max(1, UInt64(time / .microseconds(1))))
     }
 
-    /// What the replica makes of it.
+    /// The equivalent setting for the replica.
     var retention: HistorySettings.Retention {
         switch self {
         case .periodic(let microseconds): .microseconds(microseconds)

@@ -1,31 +1,32 @@
 import Settings
 
-/// The words behind the program's name, read as Go's flags are: with one dash or two, the value behind
-/// `=` or as the next word, and truth values that may do without one. The last of several counts.
+/// The command-line arguments, parsed like Go's flags. A flag has one or two dashes, and its value
+/// follows `=` or is the next argument. A Boolean flag needs no value. If a flag is repeated, the
+/// last one wins.
 struct ServerCommandLine {
     enum Command: Equatable {
         case serve
-        /// Looks at settings and data directory without starting.
+        /// Checks the settings and the data directory without starting.
         case check
         case help
         case version
-        /// A shell's name.
+        /// Prints the completion script for the named shell.
         case completionScript(String)
-        /// `man` or `markdown`.
+        /// Prints the documentation in the format `man` or `markdown`.
         case documentation(String)
     }
 
     struct GivenFlag {
         var flag: Flag
         var text: String
-        /// With two dashes, as it was spelled.
+        /// The flag's name as the operator typed it, with two dashes.
         var source: String
     }
 
     private(set) var command = Command.serve
     private(set) var flags: [GivenFlag] = []
 
-    /// Flags that aren't settings, with what stands for their value.
+    /// Flags that run an action instead of configuring the server, with their value placeholders.
     static let actions = [
         "help": "", "version": "", "generate-completion-script": "SHELL",
         "generate-documentation": "FORMAT",
@@ -56,13 +57,14 @@ struct ServerCommandLine {
             }
             if value.isEmpty, flag.kind == .list, flag.isHonoured {
                 throw .settings(
-                    "--\(name) is empty", remedy: "give at least one value, or leave it out")
+                    "--\(name) is empty", remedy: "set at least one value, or omit the flag")
             }
             flags.append(GivenFlag(flag: flag, text: value, source: "--\(name)"))
         }
     }
 
-    /// The next word, unless it is a flag itself: then the value was forgotten.
+    /// Consumes the next argument as a value. Returns nil if it is a flag, which means that the
+    /// value was omitted.
     private static func nextValue(_ rest: inout ArraySlice<String>) -> String? {
         guard let next = rest.first else { return nil }
         let name = next.drop { $0 == "-" }.prefix { $0 != "=" }
@@ -76,27 +78,28 @@ struct ServerCommandLine {
         case "help" where command == .serve: command = .help
         case _ where GoNumber.truth(word) != nil && flags.last?.flag.kind == .toggle:
             let name = flags.last?.source ?? ""
-            throw .settings("\"\(word)\" belongs to no flag", remedy: "write \(name)=\(word)")
+            throw .settings("unexpected argument \"\(word)\"", remedy: "write \(name)=\(word)")
         default:
             throw .settings(
-                "\"\(word)\" is no command and belongs to no flag",
-                remedy: "kvserver --help lists both")
+                "\"\(word)\" is neither a command nor a flag's value",
+                remedy: "see kvserver --help")
         }
     }
 
     private mutating func takeAction(_ name: String, _ value: String?) throws(StartupError) {
-        // Whoever asks for help gets it, whatever else is there.
+        // `--help` takes precedence over all other actions.
         guard command != .help else { return }
         switch name {
         case "version": command = .version
         case "generate-completion-script":
             guard let value, ["bash", "zsh", "fish"].contains(value) else {
-                throw .settings("--\(name) names no shell", remedy: "use bash, zsh or fish")
+                throw .settings(
+                    "--\(name) needs a supported shell", remedy: "use bash, zsh or fish")
             }
             command = .completionScript(value)
         case "generate-documentation":
             guard let value, ["man", "markdown"].contains(value) else {
-                throw .settings("--\(name) names no format", remedy: "use man or markdown")
+                throw .settings("--\(name) needs a supported format", remedy: "use man or markdown")
             }
             command = .documentation(value)
         default: command = .help
@@ -106,7 +109,7 @@ struct ServerCommandLine {
     private static func unknown(_ word: String, _ name: String) -> StartupError {
         let nearest = NearestName.find(name, among: FlagTable.names + actions.keys.sorted())
         return .settings(
-            "there is no flag \(word.prefix { $0 != "=" })",
-            remedy: nearest.map { "is it --\($0)?" } ?? "kvserver --help lists them all")
+            "unknown flag \(word.prefix { $0 != "=" })",
+            remedy: nearest.map { "try --\($0)" } ?? "see kvserver --help")
     }
 }

@@ -1,8 +1,8 @@
-/// Lets a shell's tab key complete flags and their values.
+/// Generates shell completion scripts for kvserver's flags and their values.
 enum CompletionScript {
     private static let flags = FlagTable.all.filter(\.isHonoured)
 
-    /// - Parameter shell: bash, zsh or fish.
+    /// - Parameter shell: `bash`, `zsh` or `fish`.
     static func text(for shell: String) -> String {
         switch shell {
         case "zsh": zsh
@@ -40,7 +40,7 @@ enum CompletionScript {
             # Completion of kvserver for bash.
             _kvserver() {
                 local word=${COMP_WORDS[COMP_CWORD]} flag=${COMP_WORDS[COMP_CWORD - 1]}
-                # Bash takes the = of --flag=value for a word.
+                # Bash treats the = of --flag=value as a separate word.
                 if [ "$word" = "=" ]; then word=""; elif [ "$flag" = "=" ]; then flag=${COMP_WORDS[COMP_CWORD - 2]}; fi
                 case $flag in
             \(cases.joined(separator: "\n"))
@@ -68,13 +68,13 @@ enum CompletionScript {
             # Completion of kvserver for zsh.
             _arguments \\
             \(options.joined(separator: "\n"))
-                '--help[all flags]' '--version[the version]' \\
-                '1:command:((check\\:"says what a start would do and what keeps it from it"))'
+                '--help[list all flags]' '--version[print the version]' \\
+                '1:command:((check\\:"check the settings and data directory without starting"))'
 
             """
     }
 
-    /// Within brackets and single quotes.
+    /// Escapes a description for zsh, where it appears within brackets and single quotes.
     private static func quoted(_ text: String) -> String {
         text.replacing("'", with: "'\\''").replacing("[", with: "(").replacing("]", with: ")")
             .replacing(":", with: "\\:")
@@ -95,9 +95,9 @@ enum CompletionScript {
         return """
             # Completion of kvserver for fish.
             complete -c kvserver -f
-            complete -c kvserver -n __fish_use_subcommand -a check -d 'Says what a start would do'
-            complete -c kvserver -l help -d 'All flags'
-            complete -c kvserver -l version -d 'The version'
+            complete -c kvserver -n __fish_use_subcommand -a check -d 'Check the setup without starting'
+            complete -c kvserver -l help -d 'List all flags'
+            complete -c kvserver -l version -d 'Print the version'
             \(options.joined(separator: "\n"))
 
             """

@@ -1,13 +1,13 @@
 import FileAccess
 import Settings
 
-/// The file that `--config-file` names: etcd's, with a setting under each flag's name.
+/// Reads the `--config-file`, which has etcd's format: one setting under each flag's name.
 enum ConfigurationFile {
-    /// Far more than all settings take.
+    /// The maximum file size, far above what all settings need.
     private static let largestByteCount = 1 << 20
 
-    /// etcd's groups of settings: what stands before a key's name in its flag, and keys that have
-    /// another name there.
+    /// etcd's nested sections, each with the prefix that turns a key into its flag name, and the
+    /// keys whose flag has a different name.
     private static let groups: [String: (prefix: String, renamed: [String: String])] = [
         "client-transport-security": (
             "",
@@ -27,13 +27,13 @@ enum ConfigurationFile {
         "discovery-config": ("discovery-", [:]),
     ]
 
-    /// Keys for which etcd reads 0 as its default. Generated files spell out such zero values.
+    /// Keys for which etcd treats 0 as the default. Generated files often contain such zero values.
     private static let zeroMeansDefault: Set<String> = [
         "auth-token-ttl", "bcrypt-cost", "self-signed-cert-validity",
         "warning-unary-request-duration", "watch-progress-notify-interval",
     ]
 
-    /// Reads the settings of a file.
+    /// Reads the settings from a file.
     static func read(_ path: String) throws(StartupError) -> GivenSettings {
         try settings(in: try bytes(of: path), called: path)
     }
@@ -59,17 +59,17 @@ enum ConfigurationFile {
                     continue
                 } else {
                     throw .settings(
-                        "\(path):\(entry.line): \(entry.key) has a value of its own",
-                        remedy: "write its settings below it, indented")
+                        "\(path):\(entry.line): \(entry.key) is a section, but has a single value",
+                        remedy: "indent its settings below it")
                 }
                 continue
             }
             guard let group = groups[name] else {
                 throw .settings(
-                    "\(path):\(entry.line): \(entry.key) is no group of settings",
+                    "\(path):\(entry.line): \(entry.key) is not a section",
                     remedy: FlagTable[name] == nil
                         ? unknownRemedy(name, among: Array(groups.keys))
-                        : "write one value behind it")
+                        : "give it a single value")
             }
             for member in members {
                 let key = member.key.lowercased()
@@ -88,40 +88,42 @@ enum ConfigurationFile {
         let place = "\(path):\(entry.line)"
         guard let flag = FlagTable[name] else {
             throw .settings(
-                "\(place): there is no setting \(entry.key)",
+                "\(place): unknown setting \(entry.key)",
                 remedy: unknownRemedy(name, among: FlagTable.names + groups.keys.sorted()))
         }
         guard flag.name != FlagTable.configFile else {
-            throw .settings("\(place): a file can't name another one", remedy: "remove the line")
+            throw .settings(
+                "\(place): config-file cannot be set in a file", remedy: "remove the line")
         }
         let source = "\(place): \(entry.key)"
         if let earlier = settings.values[flag.name] {
             throw .settings(
-                "\(source) means the same as \(earlier.source)", remedy: "remove one of them")
+                "\(source) duplicates \(earlier.source)", remedy: "remove one of them")
         }
         switch entry.value {
         case .empty: break
         case .text("0") where zeroMeansDefault.contains(flag.name): break
         case .text(let text):
-            // A bare number is a count of nanoseconds there, as it is for etcd.
+            // In the file, a bare number is a duration in nanoseconds, as in etcd.
             let isBare = flag.kind == .duration && GoNumber.integer(text) != nil
             try settings.give(flag, isBare ? text + "ns" : text, source: source)
         case .list(let values):
             guard flag.kind == .list else {
-                throw .settings("\(source) is a list", remedy: "write one value")
+                throw .settings("\(source) is a list", remedy: "use a single value")
             }
             try settings.give(flag, elements: values, source: source)
         case .mapping:
-            throw .settings("\(source) has settings below it", remedy: "write one value")
+            throw .settings("\(source) has nested settings", remedy: "use a single value")
         }
     }
 
     private static func unknownRemedy(_ name: String, among names: [String]) -> String {
         let nearest = NearestName.find(name.replacing("_", with: "-"), among: names)
-        return nearest.map { "is it \($0)?" } ?? "docs/reference/settings.md lists them all"
+        return nearest.map { "try \($0)" } ?? "see docs/reference/settings.md"
     }
 
-    /// A file that a setting names.
+    /// Reads a file named by a setting. `name` and `source` describe the file and the setting in
+    /// errors.
     static func bytes(
         of path: String, _ name: String = "the configuration file", source: String = "--config-file"
     ) throws(StartupError) -> [UInt8] {
@@ -130,7 +132,7 @@ enum ConfigurationFile {
         } catch {
             let reason = error.isTooLarge ? "it is larger than 1 MiB" : error.reason
             throw .settings(
-                "\(name) \(path) can't be read: \(reason)",
+                "cannot read \(name) \(path): \(reason)",
                 remedy: "check \(source) and the file's permissions")
         }
     }

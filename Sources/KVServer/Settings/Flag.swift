@@ -1,35 +1,35 @@
-/// One setting of kvserver, under etcd's name. It is a flag, a variable and a key of the configuration
-/// file at once.
+/// One kvserver setting, under etcd's name. It can be set as a flag, an environment variable or a
+/// key in the configuration file.
 ///
-/// `FlagTable` lists them all. Whoever reads settings, explains or documents them does it from there.
+/// `FlagTable` lists all settings, and is the single source for parsing, help and documentation.
 struct Flag: Sendable {
-    /// What its value looks like.
+    /// The type of a setting's value.
     enum Kind: Sendable, Equatable {
         case text
-        /// One of these words.
+        /// One of the listed values.
         case choice([String])
-        /// A whole number.
+        /// An integer.
         case number
-        /// As Go writes lengths of time: `10m`, `1h30m`.
+        /// A duration in Go's syntax, such as `10m` or `1h30m`.
         case duration
-        /// True or false; the flag alone means true.
+        /// A Boolean. The flag without a value means true.
         case toggle
-        /// Values separated by commas, or a list in the file.
+        /// Comma-separated values, or a YAML list in the configuration file.
         case list
     }
 
-    /// What becomes of it here.
+    /// How Martlet treats a setting.
     enum Effect: Sendable, Equatable {
-        /// It does this.
+        /// The setting is supported. The string is its help text.
         case honoured(String)
-        /// It is accepted and changes nothing, for this reason.
+        /// The setting is accepted but has no effect, for the given reason.
         case none(String)
-        /// Going on without it would be something else than was asked for, for this reason. Only the
-        /// value that it has anyway is accepted.
+        /// The setting is unsupported and unsafe to ignore, for the given reason. Only its default
+        /// value is accepted.
         case refused(String, remedy: String)
     }
 
-    /// The part of the documentation it stands in.
+    /// The section of the documentation that lists a setting.
     enum Section: String, Sendable, CaseIterable {
         case member = "Member"
         case cluster = "Cluster"
@@ -41,13 +41,13 @@ struct Flag: Sendable {
     }
 
     var name: String
-    /// What it was called before, and is still understood by.
+    /// Former names that are still accepted.
     var olderNames: [String]
     var section: Section
     var kind: Kind
-    /// The value that it has when nobody gives one; empty if that depends on others.
+    /// The default value; empty if there is none or it depends on other settings.
     var usual: String
-    /// Other values that ask for what is so anyway.
+    /// Other values that are equivalent to the default.
     var alike: [String]
     var effect: Effect
 
@@ -67,7 +67,7 @@ struct Flag: Sendable {
 
     var allNames: [String] { [name] + olderNames }
 
-    /// The variables it may be given as, without their prefix.
+    /// The setting's environment variable names, without their prefix.
     var variables: [String] {
         allNames.map { $0.uppercased().replacing("-", with: "_") }
     }

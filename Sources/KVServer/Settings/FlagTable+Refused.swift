@@ -1,4 +1,5 @@
-/// etcd's settings that can't be passed over in silence: who gives one of them relies on it.
+/// etcd settings that are rejected rather than ignored, because an operator who sets one relies on
+/// it.
 extension FlagTable {
     static let refused: [Flag] = [
         Flag("host-whitelist", .security, .list, usual: "*", withoutHostCheck),
@@ -23,7 +24,7 @@ extension FlagTable {
         "bootstrap through a discovery service is not supported",
         remedy: "list all members in --initial-cluster")
     private static let withoutProxy = Flag.Effect.refused(
-        "there is no proxy", remedy: "give clients the URLs of all members")
+        "proxy mode is not supported", remedy: "give clients the URLs of all members")
     private static let withoutForce = Flag.Effect.refused(
         "kvserver does not create a new cluster from an existing data directory",
         remedy: "use kvctl snapshot restore DIRECTORY")

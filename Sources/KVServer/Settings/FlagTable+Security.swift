@@ -1,4 +1,4 @@
-/// The settings of TLS, and of the file that says who changed what.
+/// The settings for TLS and the audit log.
 extension FlagTable {
     static let security: [Flag] = [
         Flag(

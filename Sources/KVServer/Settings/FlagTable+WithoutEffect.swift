@@ -1,4 +1,4 @@
-/// etcd's settings that may be given and change nothing, each with the reason that a start says.
+/// etcd settings that are accepted but have no effect, each with the reason logged at startup.
 extension FlagTable {
     static let withoutEffect: [Flag] = [
         Flag(

@@ -1,25 +1,25 @@
 import NIOCore
 import SocketTransport
 
-/// All settings there are. To add one, add it here and read it in `ServerConfiguration(_:)`.
+/// The table of all settings. To add one, declare it here and read it in `ServerConfiguration(_:)`.
 enum FlagTable {
     static let all = honoured + security + withoutEffect + refused
 
     private static let byName = Dictionary(
         uniqueKeysWithValues: all.flatMap { flag in flag.allNames.map { ($0, flag) } })
 
-    /// The flag of that name, be it an older one.
+    /// Returns the flag with this current or former name.
     static subscript(name: String) -> Flag? { byName[name] }
 
     static var names: [String] { all.flatMap(\.allNames) }
 
-    /// Names the configuration file; it means nothing inside of one.
+    /// The flag that names the configuration file. It is not allowed within that file.
     static let configFile = "config-file"
 
-    /// Whether a new cluster waits for all of its members.
+    /// The flag that makes the bootstrap wait for all initial members.
     static let waiting = "initial-cluster-wait"
 
-    // MARK: - What works here
+    // MARK: - Supported settings
 
     private static let honoured: [Flag] = [
         Flag(
@@ -136,7 +136,7 @@ enum FlagTable {
                 """
                 Bootstrap a new cluster only after every initial member has responded; a single \
                 member listens for one second. With false, an empty member starts immediately, \
-                unless its peers know it with another data directory. Specific to Martlet.
+                unless its peers have recorded another data directory for it. Specific to Martlet.
                 """)),
         Flag(
             "initial-cluster-token", .cluster, .text, usual: "martlet-cluster",

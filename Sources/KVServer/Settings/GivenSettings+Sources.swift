@@ -1,17 +1,17 @@
 extension GivenSettings {
-    /// All that was given, by etcd's rules: a file makes flags and variables void; without one, a flag
-    /// wins over its variable.
+    /// Collects the settings with etcd's precedence. A configuration file causes all flags and
+    /// environment variables to be ignored. Without one, a flag overrides its variable.
     init(
         _ commandLine: ServerCommandLine, environment: [String: String]
     ) throws(StartupError) {
         let variables = Variables(environment)
         var flags = GivenSettings()
-        // Checked even if a file overrules them, as in etcd.
+        // Flags are validated even if a file overrides them, as in etcd.
         for given in commandLine.flags {
             try flags.give(given.flag, given.text, source: given.source)
         }
         guard let configFile = FlagTable[FlagTable.configFile] else {
-            preconditionFailure("the file is a flag")
+            preconditionFailure("FlagTable must contain config-file")
         }
         let file = flags.given(configFile.name)?.text ?? variables.value(of: configFile)?.text
         if let file {

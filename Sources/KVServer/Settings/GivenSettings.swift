@@ -1,29 +1,31 @@
 import Settings
 
-/// What somebody gave, and where: as a flag, as a variable or in the configuration file.
+/// The raw setting values, each with its source: a flag, an environment variable or the
+/// configuration file.
 struct GivenSettings: Sendable {
     struct Value: Sendable, Equatable {
         var text: String
-        /// What to call it in a message: `--name`, `ETCD_NAME`, `martlet.yaml:3: name`.
+        /// The source as shown in messages: `--name`, `ETCD_NAME` or `martlet.yaml:3: name`.
         var source: String
-        /// Whether the source is a variable.
+        /// Whether the source is an environment variable.
         var isVariable = false
         /// The elements of a YAML list, which may contain commas.
         var elements: [String]?
     }
 
-    /// By the flag's present name.
+    /// The values, keyed by each flag's current name.
     private(set) var values: [String: Value] = [:]
     /// The configuration file, if there is one.
     var file: String?
-    /// Flags and variables that count for nothing because there is a file.
+    /// The flags and variables that are ignored because a configuration file is used.
     var overruled: [String] = []
-    /// Variables that look like etcd's but mean nothing here, some with the one that may be meant.
+    /// Variables that look like settings but match none, with the closest known name if there is
+    /// one.
     var unknownVariables: [String] = []
-    /// The variables that OpenTelemetry's programs have in common, by name; they hold beside a file.
+    /// OpenTelemetry's standard variables, by name. They apply even with a configuration file.
     var openTelemetry: [String: String] = [:]
 
-    /// Takes a value if it is one of its kind.
+    /// Stores a value after checking it against the flag's type.
     mutating func give(
         _ flag: Flag, _ text: String, source: String, isVariable: Bool = false
     ) throws(StartupError) {
@@ -34,13 +36,13 @@ struct GivenSettings: Sendable {
         values[flag.name] = Value(text: text, source: source, isVariable: isVariable)
     }
 
-    /// Takes a YAML list.
+    /// Stores a YAML list.
     mutating func give(_ flag: Flag, elements: [String], source: String) throws(StartupError) {
         try give(flag, elements.joined(separator: ","), source: source)
         values[flag.name]?.elements = elements
     }
 
-    /// What a value should look like instead; nil if it is fine.
+    /// Returns the remedy for a value of the wrong type, or nil if the value is valid.
     private static func objection(to text: String, as flag: Flag) -> String? {
         guard !text.isEmpty else { return nil }
         switch flag.kind {
@@ -50,7 +52,7 @@ struct GivenSettings: Sendable {
         case .number: return GoNumber.integer(text) == nil ? Self.numberRemedy(text) : nil
         case .duration:
             return GoDuration.parse(text) == nil
-                ? "write a length of time such as 10m or 5s" : nil
+                ? "use a duration such as 10m or 5s" : nil
         case .toggle: return GoNumber.truth(text) == nil ? "use true or false" : nil
         }
     }
@@ -59,7 +61,8 @@ struct GivenSettings: Sendable {
         words.dropLast().joined(separator: ", ") + " or " + (words.last ?? "")
     }
 
-    /// Sizes with a unit are worth a hint with the number to write.
+    /// Returns the remedy for an invalid integer. For a size with a unit, it includes the number of
+    /// bytes.
     private static func numberRemedy(_ text: String) -> String {
         let digits = text.prefix { $0.isNumber }
         let unit = text.dropFirst(digits.count).filter { !$0.isWhitespace }.lowercased()
@@ -67,26 +70,27 @@ struct GivenSettings: Sendable {
         if let number = Int64(digits), let shift = unit.first.flatMap({ shifts[$0] }),
             ["", "b", "ib"].contains(unit.dropFirst()), number <= Int64.max >> shift
         {
-            return "write the whole number, without a unit: \(number << shift)"
+            return "use an integer without a unit: \(number << shift)"
         }
-        return "write a whole number, without unit, comma or point"
+        return "use an integer without a unit, comma or decimal point"
     }
 
     // MARK: - Reading
 
-    /// The value if one was given; an empty one is none.
+    /// Returns the value if one was set. An empty value is treated as unset.
     func given(_ name: String) -> Value? {
         values[known(name).name].flatMap { $0.text.isEmpty ? nil : $0 }
     }
 
-    /// The value, or the one that it has anyway.
+    /// Returns the value, or the default if it is unset.
     func text(_ name: String) -> String { given(name)?.text ?? known(name).usual }
 
-    /// The names in an allowlist; empty if there is none. An element of a YAML list is one name.
+    /// Returns the names in an allowlist, or an empty array if it is unset. Each element of a YAML
+    /// list is one name.
     func allowlist(_ name: String) throws(StartupError) -> [String] {
         guard let value = values[known(name).name] else { return [] }
         let names = value.elements ?? SettingText.list(value.text)
-        // Dropping the empty names could leave no list, which admits everybody.
+        // Dropping empty names could leave an empty list, which would allow every name.
         guard !names.contains(""), !names.isEmpty || value.text.isEmpty else {
             throw .settings(
                 "\(value.source) has an empty name",
@@ -97,32 +101,32 @@ struct GivenSettings: Sendable {
 
     func number(_ name: String) -> Int64 {
         guard let number = GoNumber.integer(text(name)) else {
-            preconditionFailure("\(name) was checked when it was given")
+            preconditionFailure("\(name) must have been validated when it was set")
         }
         return number
     }
 
     func truth(_ name: String) -> Bool {
         guard let truth = GoNumber.truth(text(name)) else {
-            preconditionFailure("\(name) was checked when it was given")
+            preconditionFailure("\(name) must have been validated when it was set")
         }
         return truth
     }
 
-    /// What to call the setting in a message.
+    /// Returns the setting's name for messages, in the form in which it was set.
     func source(_ name: String) -> String { values[known(name).name]?.source ?? "--\(name)" }
 
-    /// The variables that settings came from.
+    /// The names of the environment variables that supplied settings.
     var variables: [String] { values.values.filter(\.isVariable).map(\.source).sorted() }
 
     private func known(_ name: String) -> Flag {
-        guard let flag = FlagTable[name] else { preconditionFailure("\(name) isn't in FlagTable") }
+        guard let flag = FlagTable[name] else { preconditionFailure("\(name) is not in FlagTable") }
         return flag
     }
 
-    // MARK: - What can't be done
+    // MARK: - Unsupported settings
 
-    /// A line for each setting that changes nothing, with the reason.
+    /// A warning for each setting that has no effect, with the reason.
     var notes: [String] {
         FlagTable.all.compactMap { flag in
             guard case .none(let reason) = flag.effect, let value = changed(flag) else {
@@ -132,17 +136,17 @@ struct GivenSettings: Sendable {
         }
     }
 
-    /// Refuses what can't be passed over.
+    /// Throws if a rejected setting has a non-default value.
     func checkRefused() throws(StartupError) {
         for flag in FlagTable.all {
             guard case .refused(let reason, let remedy) = flag.effect, let value = changed(flag)
             else { continue }
             throw StartupError.settings(
-                "\(value.source) can't be honoured: \(reason)", remedy: remedy)
+                "\(value.source) is not supported: \(reason)", remedy: remedy)
         }
     }
 
-    /// The value, if it says something else than nothing would.
+    /// Returns the value if it differs from the default.
     private func changed(_ flag: Flag) -> Value? {
         guard let value = given(flag.name), !([flag.usual] + flag.alike).contains(value.text) else {
             return nil

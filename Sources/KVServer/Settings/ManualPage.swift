@@ -1,4 +1,4 @@
-/// kvserver(8), for man.
+/// Generates the man page kvserver(8).
 enum ManualPage {
     static var text: String {
         var lines = [
@@ -35,7 +35,7 @@ enum ManualPage {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// Text that troff takes for nothing else.
+    /// Escapes text so that troff does not interpret it.
     private static func escaped(_ text: String) -> String {
         let plain = text.replacing("\\", with: "\\e").replacing("-", with: "\\-")
             .replacing("…", with: "...")

@@ -5,25 +5,25 @@ import Settings
 import SocketTransport
 
 extension ServerConfiguration {
-    /// More often than this would keep a member busy with nothing.
+    /// More frequent progress notifications would only waste a member's time.
     private static let shortestWatchProgress = Duration.milliseconds(100)
     /// A request, the batch it closes and a segment's header must fit into one segment.
     static let largestRequestBytes: Int64 = 10 << 20
-    /// An hour: whoever means more has mistaken the unit.
+    /// One hour. A larger value almost certainly has the wrong unit.
     private static let longestElectionTimeout: Int64 = 3_600_000
-    /// `UnaryCallTag` counts up to 18 minutes.
+    /// The slow request threshold must stay below the 18 minutes that `UnaryCallTag` can measure.
     private static let longestSlowCall = Duration.seconds(601)
 
-    /// What the settings mean, once they agree with one another.
+    /// Builds the configuration and checks that the settings are consistent.
     ///
-    /// Where the data directory has a member's identity, that decides: what the settings say of a first
-    /// start may be out of date, and need not agree.
+    /// If the data directory already holds a member's identity, that takes precedence. The
+    /// bootstrap settings may then be outdated or inconsistent.
     init(_ settings: GivenSettings) throws(StartupError) {
         let name = settings.text("name")
         let dataDirectory = settings.given("data-dir")?.text ?? "\(name).martlet"
         let content = DirectoryContent(dataDirectory)
         guard content != .etcd else {
-            // This program can neither read nor write it.
+            // Martlet can neither read nor write etcd's format.
             throw .directory(
                 "\(dataDirectory) is the data directory of an etcd member; nothing was changed",
                 remedy: """
@@ -42,7 +42,7 @@ extension ServerConfiguration {
         if let twice = listenClients.first(sharedWith: listenPeers) {
             throw .settings(
                 "\(settings.source("listen-client-urls")) and \(settings.source("listen-peer-urls")) "
-                    + "both have \(twice)", remedy: "give each a port of its own")
+                    + "both contain \(twice)", remedy: "use a different port for each")
         }
         var initialCluster: [(name: String, urls: [String])] = []
         var advertisePeers: [Endpoint] = []
@@ -77,9 +77,9 @@ extension ServerConfiguration {
             listenMonitoring = try list("listen-metrics-urls")
             if let twice = listenMonitoring.first(sharedWith: listenClients + listenPeers) {
                 throw .settings(
-                    "\(settings.source("listen-metrics-urls")) has \(twice), which is taken",
+                    "\(settings.source("listen-metrics-urls")) has \(twice), which is already in use",
                     remedy:
-                        "leave it out, for clients' URLs serve metrics anyway, or choose another")
+                        "choose another port, or omit the flag: the client URLs serve metrics too")
             }
         }
         self.peerURLCheck = peerURLCheck
@@ -113,12 +113,12 @@ extension ServerConfiguration {
         let others = listenClients + listenPeers + listenMonitoring
         guard let twice = listenClientHTTP.first(sharedWith: others) else { return }
         throw .settings(
-            "\(settings.source("listen-client-http-urls")) has \(twice), which is taken",
+            "\(settings.source("listen-client-http-urls")) has \(twice), which is already in use",
             remedy: "choose another port, or omit it: the client URLs serve HTTP too")
     }
 
-    /// Warns of IPv6 URLs that only a listener on `0.0.0.0` would serve. In etcd that address
-    /// accepts IPv6 too; here it does not, so that it cannot bypass a firewall made for IPv4.
+    /// Returns warnings for advertised IPv6 URLs whose only listener is on `0.0.0.0`. In etcd that
+    /// address accepts IPv6 too. Here it does not, so that it cannot bypass an IPv4-only firewall.
     private static func familyNotes(listening: [Endpoint], advertising: [Endpoint]) -> [String] {
         advertising.filter { url in
             url.isIPv6 && listening.contains { $0.host == "0.0.0.0" }
@@ -134,14 +134,14 @@ extension ServerConfiguration {
         Int(try settings.number(flag, in: 0...Int64(Int32.max)))
     }
 
-    /// Nil for the default.
+    /// Returns the configured client memory budget, or nil for the default.
     private static func clientMemoryBytes(_ settings: GivenSettings) throws(StartupError) -> Int? {
         let flag: String = "client-memory-bytes"
         guard try settings.number(flag, in: .min ... .max) != 0 else { return nil }
         return Int(try settings.number(flag, in: Int64(MemoryLimit.minClientBytes)...1 << 40))
     }
 
-    /// Origins as browsers send them: without the slash that people copy along.
+    /// Parses the CORS origins, and strips a trailing slash, which browsers do not send.
     private static func origins(_ settings: GivenSettings) throws(StartupError) -> [String] {
         var origins: [String] = []
         for text in SettingText.list(settings.text("cors")) {
@@ -152,20 +152,20 @@ extension ServerConfiguration {
                     || parts.count == 3 && ["http:", "https:"].contains(parts[0].lowercased())
             else {
                 throw .settings(
-                    "\(settings.source("cors")) has \"\(text)\", which is no origin",
+                    "\(settings.source("cors")) contains the invalid origin \"\(text)\"",
                     remedy:
-                        "write the page's protocol, host and port, like https://config.example.com")
+                        "use a scheme, host and optional port, such as https://config.example.com")
             }
             origins.append(origin)
         }
         return origins
     }
 
-    /// A note for each client URL that leads nowhere.
+    /// A warning for each advertised client URL that is a wildcard address.
     private var unreachableURLs: [String] {
         let everywhere = ["http://0.0.0.0:", "http://[::]:", "https://0.0.0.0:", "https://[::]:"]
         return advertiseClients.filter { url in everywhere.contains { url.hasPrefix($0) } }.map {
-            "clients are told to connect to \($0), which is no address; set --advertise-client-urls"
+            "the advertised client URL \($0) is a wildcard address; set --advertise-client-urls"
         }
     }
 
@@ -175,7 +175,7 @@ extension ServerConfiguration {
         guard let time = GoDuration.parse(text), time >= .zero, time < longestSlowCall else {
             throw .settings(
                 "\(settings.source(flag)) is \"\(text)\"",
-                remedy: "write a length of time such as 300ms or 2s, up to ten minutes")
+                remedy: "use a duration such as 300ms or 2s, up to ten minutes")
         }
         return .nanoseconds(Int64(time / .nanoseconds(1)))
     }
@@ -187,7 +187,7 @@ extension ServerConfiguration {
             throw .settings(
                 "\(settings.source("election-timeout")) \(election) is less than 5 times "
                     + "\(settings.source("heartbeat-interval")) \(heartbeat)",
-                remedy: "raise the one or lower the other")
+                remedy: "raise the election timeout or lower the heartbeat interval")
         }
         var replica = ReplicaSettings()
         replica.raft.heartbeatIntervalMicroseconds = UInt64(heartbeat) * 1_000
@@ -227,7 +227,7 @@ extension ServerConfiguration {
         guard let interval = GoDuration.parse(text), interval >= shortestWatchProgress else {
             throw .settings(
                 "\(settings.source(flag)) is \"\(text)\"",
-                remedy: "write a length of time such as 10m or 5s, 100ms or more")
+                remedy: "use a duration of at least 100ms, such as 10m or 5s")
         }
         return UInt64(interval / .microseconds(1))
     }
@@ -241,7 +241,7 @@ extension ServerConfiguration {
         for part in SettingText.list(list.text) {
             let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
                 .map { SettingText.value($0) }
-            // `member add` prints no name for members that were never started.
+            // `member add` prints no name for members that have never started.
             let isNamed =
                 !pair[0].isEmpty || settings.text("initial-cluster-state") != "new"
             guard pair.count == 2, isNamed else {
@@ -257,9 +257,9 @@ extension ServerConfiguration {
         return members
     }
 
-    /// Each member of a new cluster has URLs of its own, and this one is among them.
+    /// Checks that the initial members have distinct URLs and include this member.
     ///
-    /// - Returns: the part of the check that needs name resolution, if any.
+    /// - Returns: The remaining check that needs name resolution, if any.
     private static func check(
         _ members: [(name: String, urls: [String])], _ settings: GivenSettings, ownURLs: [String]
     ) throws(StartupError) -> PeerURLCheck? {
@@ -267,28 +267,28 @@ extension ServerConfiguration {
         let flag = settings.source("initial-cluster")
         guard let own = members.first(where: { $0.name == name }) else {
             throw .settings(
-                "\(flag) doesn't name this member, \"\(name)\"",
+                "\(flag) does not list this member, \"\(name)\"",
                 remedy: "add \(name)=URL to it or change \(settings.source("name"))")
         }
-        // What --initial-cluster says is what ids come from.
+        // Member IDs are derived from the URLs in --initial-cluster.
         let check = PeerURLCheck(
             listed: Endpoint.all(own.urls), advertised: Endpoint.all(ownURLs),
             mismatch: .settings(
                 "\(flag) has \(own.urls.joined(separator: ",")) for \"\(name)\", but "
                     + "\(settings.source("initial-advertise-peer-urls")) is "
                     + ownURLs.joined(separator: ","),
-                remedy: "make them the same"))
+                remedy: "use the same URLs in both"))
         let needsResolution = try check.compare(resolvesNames: false) != nil
         let urls = members.flatMap(\.urls)
         guard Set(urls).count == urls.count else {
-            throw .settings("\(flag) has a URL twice", remedy: "give each member its own")
+            throw .settings("\(flag) has a duplicate URL", remedy: "give each member its own URL")
         }
         return needsResolution ? check : nil
     }
 }
 
 extension GivenSettings {
-    /// A number within bounds.
+    /// Returns a number setting after checking that it is within `range`.
     func number(_ flag: String, in range: ClosedRange<Int64>) throws(StartupError) -> Int64 {
         let number = number(flag)
         guard range.contains(number) else {

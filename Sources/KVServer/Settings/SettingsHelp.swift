@@ -1,4 +1,4 @@
-/// What `kvserver --help` prints, and the parts that the manual page shares with it.
+/// The output of `kvserver --help`, and the parts that the man page shares with it.
 enum SettingsHelp {
     static let summary =
         "A member of a Martlet cluster, a key-value store with the etcd v3 API."
@@ -68,7 +68,7 @@ enum SettingsHelp {
         text + String(repeating: " ", count: max(1, width - text.count))
     }
 
-    /// Lines of up to 80 columns.
+    /// Wraps text at 80 columns.
     static func wrapped(_ text: String, indent: Int) -> [String] {
         let margin = String(repeating: " ", count: indent)
         var lines: [String] = []
@@ -85,7 +85,7 @@ enum SettingsHelp {
 }
 
 extension Flag {
-    /// What it does, or why it does nothing.
+    /// The flag's help text, or the reason why it is ignored or rejected.
     var explanation: String {
         switch effect {
         case .honoured(let meaning): meaning
@@ -93,7 +93,7 @@ extension Flag {
         }
     }
 
-    /// What stands for its value in descriptions.
+    /// The placeholder for the flag's value in help texts.
     var placeholder: String {
         switch kind {
         case .text: name.hasSuffix("file") ? "FILE" : name.hasSuffix("dir") ? "DIRECTORY" : "TEXT"

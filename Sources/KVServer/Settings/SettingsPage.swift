@@ -1,4 +1,4 @@
-/// The tables of docs/reference/settings.md, in Markdown.
+/// Generates the Markdown tables of docs/reference/settings.md.
 enum SettingsPage {
     static var text: String {
         var lines = ["## Supported settings", ""]
@@ -32,7 +32,7 @@ enum SettingsPage {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// etcd's earlier names that only said that a setting was an experiment are left out.
+    /// Returns a flag's names, omitting the former name that only adds `experimental-`.
     private static func names(_ flag: Flag) -> String {
         let older = flag.olderNames.filter { $0 != "experimental-\(flag.name)" }
         return ([flag.name] + older).map { "`\($0)`" }.joined(separator: ", ")
@@ -40,7 +40,7 @@ enum SettingsPage {
 
     private static func cell(_ text: String) -> String { text.replacing("|", with: "\\|") }
 
-    /// A row for each reason, in the order in which they first come up.
+    /// Returns one table row per reason, in order of first appearance.
     private static func grouped(_ isWanted: (Flag) -> Bool) -> [String] {
         var rows: [(reason: String, names: [String])] = []
         for flag in FlagTable.all where isWanted(flag) {

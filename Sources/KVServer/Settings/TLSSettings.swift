@@ -1,26 +1,26 @@
 import SecureTransport
 import Settings
 
-/// How connections are secured, by etcd's rules.
+/// The TLS settings for client and peer connections, with etcd's semantics.
 struct TLSSettings: Sendable {
-    /// For whoever connects as a client; nil if there is no certificate to show.
+    /// The options for client connections; nil if no certificate is configured.
     private(set) var clients: TLSOptions?
-    /// Whether the common name in a client's certificate is the user who calls, where no token says it.
+    /// Whether a client certificate's common name identifies the user of requests without a token.
     private(set) var certificatesNameUsers = false
-    /// For members that connect to this one; nil if there is no certificate to show.
+    /// The options for inbound peer connections; nil if no certificate is configured.
     private(set) var members: TLSOptions?
-    /// For connections to other members.
+    /// The options for outbound peer connections.
     private(set) var dialing: TLSOptions?
-    /// Whether a member's certificate has to speak for the address that it comes from.
+    /// Whether a peer's certificate must cover the address that it connects from.
     private(set) var checksMemberAddresses = true
-    /// What is allowed and hardly meant.
+    /// Warnings about settings that are valid but probably unintended.
     private(set) var notes: [String] = []
 
     init() {}
 
     /// - Parameters:
-    ///   - clientURLs: where clients are served, and those who watch members.
-    ///   - peerURLs: where members are.
+    ///   - clientURLs: The listen URLs for clients and monitoring.
+    ///   - peerURLs: The listen URLs for peers.
     init(
         _ settings: GivenSettings, clientURLs: [Endpoint], peerURLs: [Endpoint]
     ) throws(StartupError) {
@@ -32,7 +32,7 @@ struct TLSSettings: Sendable {
                 automatic: "auto-tls", commonNames: "client-cert-allowed-cn",
                 hosts: "client-cert-allowed-hostname"),
             endpoints: clientURLs)
-        // A client that offers both may be about to call gRPC, which needs HTTP/2.
+        // Prefer HTTP/2, because a client that offers both protocols may need it for gRPC.
         clients?.protocols = ["h2", "http/1.1"]
         certificatesNameUsers = clients != nil && settings.truth("client-cert-auth")
         if clients == nil, let url = clientURLs.first(where: \.isSecure) {
@@ -61,8 +61,8 @@ struct TLSSettings: Sendable {
         if case .selfSigned = dialing.identity {
             guard !dialing.verifiesPeer else {
                 throw .settings(
-                    "\(settings.source("peer-auto-tls")) makes certificates that nobody can verify",
-                    remedy: "leave out --peer-trusted-ca-file and --peer-client-cert-auth, or give "
+                    "\(settings.source("peer-auto-tls")) generates unverifiable certificates",
+                    remedy: "remove --peer-trusted-ca-file and --peer-client-cert-auth, or set "
                         + "--peer-cert-file and --peer-key-file")
             }
             dialing.identity = .none
@@ -77,13 +77,13 @@ struct TLSSettings: Sendable {
         case (nil, nil): break
         default:
             throw .settings(
-                "--peer-client-cert-file and --peer-client-key-file belong together",
-                remedy: "give both or none")
+                "only one of --peer-client-cert-file and --peer-client-key-file is set",
+                remedy: "set both or neither")
         }
         self.dialing = dialing
     }
 
-    /// The flags of one kind of connections.
+    /// The names of the TLS flags for either client or peer connections.
     private struct TLSFlags {
         var certificate: String
         var key: String
@@ -97,8 +97,8 @@ struct TLSSettings: Sendable {
 
     private static func withoutCertificate(_ url: Endpoint, _ flags: String) -> StartupError {
         .settings(
-            "\(url) needs a certificate, and there is none",
-            remedy: "give \(flags), or write http://")
+            "\(url) needs a certificate, but none is configured",
+            remedy: "set \(flags), or use http://")
     }
 
     private mutating func options(
@@ -113,11 +113,11 @@ struct TLSSettings: Sendable {
             options.identity = .files(certificate: certificate, key: key)
             if isAutomatic {
                 notes.append(
-                    "\(settings.source(flags.automatic)) has no effect beside \(certificate.setting)"
+                    "\(settings.source(flags.automatic)) has no effect with \(certificate.setting)"
                 )
             }
         case (nil, nil) where isAutomatic:
-            // Nobody can mean a thousand years, and dates end.
+            // A longer validity is never intended, and certificate dates have an upper limit.
             let years = try settings.number("self-signed-cert-validity", in: 1...100)
             let hosts = endpoints.map(\.host).filter { !["0.0.0.0", "::"].contains($0) }
             options.identity = .selfSigned(
@@ -126,42 +126,43 @@ struct TLSSettings: Sendable {
         case (let one, let other):
             let missing = one == nil ? flags.certificate : flags.key
             throw .settings(
-                "\((one ?? other)?.setting ?? "") is given, but not --\(missing)",
-                remedy: "give both: a certificate and its key")
+                "\((one ?? other)?.setting ?? "") is set without --\(missing)",
+                remedy: "set both the certificate and its key")
         }
         try demands(settings, flags, &options)
         try versions(settings, &options)
         if options.identity == .none {
             if options.verifiesPeer {
                 throw .settings(
-                    "\(settings.source(flags.authorities)) asks for certificates, which takes TLS",
-                    remedy: "give --\(flags.certificate) and --\(flags.key), too")
+                    "\(settings.source(flags.authorities)) requires TLS to verify certificates",
+                    remedy: "also set --\(flags.certificate) and --\(flags.key)")
             }
             return nil
         }
         if options.verifiesPeer, let open = endpoints.first(where: { !$0.isSecure }) {
             notes.append(
                 """
-                \(open) takes connections without TLS, too, which show no certificate; write https:// \
-                once nobody needs them
+                \(open) also accepts plaintext connections, which present no certificate; switch \
+                to https:// once they are no longer needed
                 """)
         }
         return options
     }
 
-    /// What the other side has to show.
+    /// Reads the requirements for the other side's certificate.
     private mutating func demands(
         _ settings: GivenSettings, _ flags: TLSFlags, _ options: inout TLSOptions
     ) throws(StartupError) {
         options.authorities = Self.file(settings, flags.authorities)
         options.revocations = Self.file(settings, flags.revocations)
-        // As in etcd, either is enough.
+        // As in etcd, either setting enables verification.
         options.verifiesPeer = options.authorities != nil || settings.truth(flags.demand)
         let given = [flags.commonNames, flags.hosts].filter { settings.given($0) != nil }
         if given.count > 1 {
             throw .settings(
-                "\(settings.source(given[0])) and \(settings.source(given[1])) exclude each other",
-                remedy: "give one of them")
+                "\(settings.source(given[0])) and \(settings.source(given[1])) are mutually "
+                    + "exclusive",
+                remedy: "set only one of them")
         }
         options.allowedCommonNames = try settings.allowlist(flags.commonNames)
         options.allowedHosts = try settings.allowlist(flags.hosts)
@@ -169,13 +170,13 @@ struct TLSSettings: Sendable {
         let needing = given.first ?? (options.revocations == nil ? nil : flags.revocations)
         if let needing, !options.verifiesPeer {
             throw .settings(
-                "\(settings.source(needing)) has nothing to judge: nobody is asked for a certificate",
-                remedy: "give --\(flags.authorities), too")
+                "\(settings.source(needing)) has no effect: certificates are not verified",
+                remedy: "also set --\(flags.authorities)")
         }
         if options.verifiesPeer, options.authorities == nil, options.identity != .none {
             notes.append(
                 """
-                \(settings.source(flags.demand)) admits certificates of every authority that this \
+                \(settings.source(flags.demand)) accepts certificates from every CA that this \
                 machine trusts; set --\(flags.authorities)
                 """)
         }
@@ -192,27 +193,28 @@ struct TLSSettings: Sendable {
         if options.lowestVersion == .tls13, options.highestVersion == .tls12 {
             throw .settings(
                 "\(settings.source("tls-min-version")) is above \(settings.source("tls-max-version"))",
-                remedy: "raise the one or lower the other")
+                remedy: "raise the maximum version or lower the minimum")
         }
         let source = settings.source("cipher-suites")
         let names = SettingText.list(settings.text("cipher-suites"))
         let insecure = names.filter { CipherSuite.insecureNames.contains($0.uppercased()) }
         for name in names where !insecure.contains(name) {
-            // Ciphers of TLS 1.3 can't be chosen; they are there anyway.
+            // TLS 1.3 suites are always enabled and cannot be configured.
             if CipherSuite.namesOfTLS13.contains(name) { continue }
             guard let suite = CipherSuite(name) else {
                 let nearest = NearestName.find(name, among: CipherSuite.all.map(\.name))
                 throw .settings(
-                    "\(source) has \"\(name)\", which isn't known here",
-                    remedy: nearest.map { "is it \($0)?" }
+                    "\(source) contains the unknown cipher suite \"\(name)\"",
+                    remedy: nearest.map { "try \($0)" }
                         ?? "use names such as \(CipherSuite.all[0].name)")
             }
             options.cipherSuites.append(suite)
         }
         if !options.cipherSuites.isEmpty, options.lowestVersion == .tls13 {
             throw .settings(
-                "\(source) has ciphers for TLS 1.2, which \(settings.source("tls-min-version")) excludes",
-                remedy: "leave one of them out")
+                "\(source) lists TLS 1.2 suites, which "
+                    + "\(settings.source("tls-min-version")) excludes",
+                remedy: "remove one of the two settings")
         }
         guard !insecure.isEmpty else { return }
         var note = "\(source): ignoring the insecure suites \(insecure.joined(separator: ", "))"

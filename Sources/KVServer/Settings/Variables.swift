@@ -1,12 +1,13 @@
 import Glibc
 import Settings
 
-/// Settings that were given as variables, as containers and EnvironmentFiles set etcd up: each flag's
-/// name in upper case behind `MARTLET_` or `ETCD_`, so `ETCD_DATA_DIR` for `--data-dir`.
+/// Settings from environment variables, which is how containers and systemd units often configure
+/// etcd. A variable is the flag's name in upper case, prefixed with `MARTLET_` or `ETCD_`, such as
+/// `ETCD_DATA_DIR` for `--data-dir`.
 ///
-/// As in etcd, a flag wins over its variable and an empty variable counts as none.
+/// As in etcd, a flag overrides its variable, and an empty variable is treated as unset.
 struct Variables {
-    /// The first one wins.
+    /// The variable prefixes, in order of precedence.
     private static let prefixes = ["MARTLET_", "ETCD_"]
 
     private let environment: [String: String]
@@ -18,7 +19,7 @@ struct Variables {
         }
     }
 
-    /// This process's variables.
+    /// Returns this process's environment.
     static func ofProcess() -> [String: String] {
         var variables: [String: String] = [:]
         var entry = environ
@@ -30,7 +31,7 @@ struct Variables {
         return variables
     }
 
-    /// A flag's value, and the variable it comes from.
+    /// Returns a flag's value and the name of the variable that supplies it.
     func value(of flag: Flag) -> (name: String, text: String)? {
         for prefix in Self.prefixes {
             for variable in flag.variables {
@@ -40,8 +41,9 @@ struct Variables {
         return nil
     }
 
-    /// Variables that look like a flag's but belong to none, with the one that may be meant. Of
-    /// `MARTLET_…` only those that are nearly right: other programs have some, too.
+    /// The variables that have a known prefix but match no flag, each with the closest known name.
+    /// A `MARTLET_` variable is listed only if it is a near miss, because other programs use that
+    /// prefix too.
     var unknown: [String] {
         let known = Set(FlagTable.all.flatMap(\.variables))
         return environment.keys.sorted().compactMap { name in
@@ -51,7 +53,7 @@ struct Variables {
             let rest = String(name.dropFirst(prefix.count))
             if name.hasPrefix(prefix), known.contains(rest) { return nil }
             if let nearest = NearestName.find(rest, among: known.sorted()) {
-                return "\(name) (is it \(prefix)\(nearest)?)"
+                return "\(name) (try \(prefix)\(nearest))"
             }
             return prefix == "ETCD_" ? name : nil
         }

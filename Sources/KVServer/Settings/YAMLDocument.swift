@@ -1,11 +1,11 @@
 import YAMLParsing
 
-/// A YAML file of settings, read with libyaml: a mapping whose values are texts, lists of texts, or
-/// mappings of those.
+/// A YAML settings file, parsed with libyaml: a mapping whose values are strings, lists of strings,
+/// or mappings of those.
 struct YAMLDocument {
-    /// What stands behind a key.
+    /// The value of a key.
     indirect enum Node {
-        /// Nothing, or `null`.
+        /// A missing value or `null`.
         case empty
         case text(String)
         case list([String])
@@ -14,7 +14,7 @@ struct YAMLDocument {
 
     struct Entry {
         var key: String
-        /// Counted from one.
+        /// The key's line number, starting at 1.
         var line: Int
         var value: Node
     }
@@ -23,15 +23,15 @@ struct YAMLDocument {
 
     private(set) var entries: [Entry] = []
 
-    /// Reads a file's bytes, in UTF-8 or, with a byte-order mark, UTF-16.
+    /// Parses a file in UTF-8 or, with a byte-order mark, UTF-16.
     init(_ bytes: [UInt8]) throws(Failure) {
         guard bytes.contains(where: { $0 > 0x20 }) else {
             throw Failure(
-                cause: "the file is empty", remedy: "write settings into it, or do without it")
+                cause: "the file is empty", remedy: "add settings to it, or omit --config-file")
         }
         let settings = try YAMLFile.read(
             bytes, mode: .rejectAliases,
-            secondDocumentRemedy: "put all settings into the first one, and remove the ---",
+            secondDocumentRemedy: "put all settings into the first document, and remove the ---",
             convert: Self.settings)
         entries = settings ?? []
     }
@@ -42,12 +42,12 @@ struct YAMLDocument {
         case .scalar where root.isNull: return []
         case .scalar(let text, _, _):
             throw Failure(
-                line: root.line, cause: "\"\(Self.start(of: text))\" is no setting",
-                remedy: "write settings as `name: value`, with a space behind the colon")
+                line: root.line, cause: "\"\(Self.start(of: text))\" is not a setting",
+                remedy: "write settings as `name: value`, with a space after the colon")
         case .sequence:
             throw Failure(
                 line: root.line, cause: "the file holds a list instead of settings",
-                remedy: "write settings as `name: value`, without dashes before them")
+                remedy: "write settings as `name: value`, without leading dashes")
         }
     }
 
@@ -62,12 +62,12 @@ struct YAMLDocument {
             let line = pair.key.line
             guard let key = pair.key.text else {
                 throw Failure(
-                    line: line, cause: "a name is missing here",
+                    line: line, cause: "the setting's name is missing",
                     remedy: "write settings as `name: value`")
             }
             if let earlier = entries.first(where: { $0.key == key }) {
                 throw Failure(
-                    line: line, cause: "\(key) stands in line \(earlier.line) already",
+                    line: line, cause: "\(key) is already set in line \(earlier.line)",
                     remedy: "remove one of them")
             }
             let value = try value(of: key, pair.value, depth: depth)
@@ -93,9 +93,9 @@ struct YAMLDocument {
 
     private static func tooDeep(_ key: String, line: Int) -> Failure {
         Failure(
-            line: line, cause: "\(key) has a value of several parts",
+            line: line, cause: "\(key) has a nested value",
             remedy:
-                "write one value, or a list of them in brackets; texts with a colon and a space "
+                "use a single value or a list in brackets; strings with a colon and a space "
                 + "need quotes")
     }
 }

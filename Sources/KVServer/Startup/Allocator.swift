@@ -1,8 +1,9 @@
 import CJemalloc
 
-/// What answers this process's `malloc`; `CJemalloc` holds the settings.
+/// Identifies this process's `malloc` implementation. `CJemalloc` holds its settings.
 enum Allocator {
-    /// For the log: whoever preloads another allocator should see that it took effect.
+    /// The allocator's name for the log, so that an operator who preloads another one can confirm
+    /// it.
     static var description: String {
         martlet_jemalloc_version().map { "jemalloc \(String(cString: $0).prefix { $0 != "-" })" }
             ?? "not jemalloc"

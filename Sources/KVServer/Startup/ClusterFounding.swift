@@ -4,19 +4,20 @@ import NIOCore
 import RaftCore
 import SocketTransport
 
-/// Sees to it that a new cluster is only made where there is none.
+/// Ensures that a new cluster is bootstrapped only if it does not exist yet.
 ///
-/// An empty directory may be a new member's, or what is left of one whose disk was lost. Two of three such
-/// members would found their cluster anew, with the same ids, beside the one that still has the data. So an
-/// empty member asks every other initial one, and answers them meanwhile. It begins when all have
-/// answered in one round and none knows it with another directory. No order of starts can block that:
+/// An empty data directory can mean a new member or a lost disk. If two of three members lost their
+/// disks, they would bootstrap the cluster again, with the same IDs, next to the member that still
+/// has the data. An empty member therefore queries all other initial members, and responds to their
+/// inquiries meanwhile. It starts once all have responded in the same round and none has another
+/// directory on record for it. No start order can block that:
 ///
-/// 1. Members a, b and c are empty and answer one another. a has heard both and begins.
-/// 2. b asks a, which has data by now, but nothing on record of b: that is as good an answer.
-/// 3. a dies before c has heard it. c waits until a is back, with or without data: both are answers.
+/// 1. Members a, b and c are empty and respond to each other. a gets both responses and starts.
+/// 2. b queries a, which now has data but no record of b. That response is equally valid.
+/// 3. a dies before responding to c. c waits until a returns, with or without data.
 ///
-/// A lone founder has nobody to ask. It listens for members that take it for one of theirs, who dial
-/// twice a second, and asks those.
+/// A single initial member has no peers to query. It listens for members that consider it part of
+/// their cluster, which dial twice a second, and queries those.
 struct ClusterFounding {
     static let listeningTime = TimeAmount.seconds(1)
     private static let shortestPause = TimeAmount.milliseconds(100)
@@ -33,7 +34,7 @@ struct ClusterFounding {
         logger: Logger
     ) {
         guard let id = configuration.initialMemberID else {
-            preconditionFailure("--initial-cluster names this member, or the start is refused")
+            preconditionFailure("--initial-cluster must have been checked to list this member")
         }
         memberID = id
         self.configuration = configuration
@@ -42,8 +43,8 @@ struct ClusterFounding {
         self.logger = logger
     }
 
-    /// Returns when this member may begin: in a new cluster if there is no place, and otherwise in one
-    /// where it was put in a lost member's place.
+    /// Blocks until this member may start. Returns nil to bootstrap a new cluster, or its
+    /// assignment in an existing cluster where it replaces a lost member.
     func place(_ notice: inout WaitingNotice) throws(StartupError) -> ClusterJoin.Place? {
         let clusterID = configuration.initialClusterID
         try ports.answer(
@@ -62,15 +63,15 @@ struct ClusterFounding {
                 if !isAlone || !isPatient || passed >= Self.listeningTime { return nil }
             case .wait(let reason, let isNeeded):
                 guard isPatient || isNeeded else {
-                    logger.warning("making a new cluster without waiting: \(reason)")
+                    logger.warning("bootstrapping a new cluster without waiting: \(reason)")
                     return nil
                 }
                 notice.update(.notice, reason)
             case .lost(let error):
                 guard isPatient, !isAlone else { throw error }
-                notice.update(.error, "\(error). Until then this member waits")
+                notice.update(.error, "\(error). This member waits until then")
             }
-            // Others start when they like: the longer nobody came, the less a moment matters.
+            // Peers may start at any time. Back off in proportion to the time already waited.
             let pause = min(
                 max(Self.shortestPause, .nanoseconds(passed.nanoseconds / 10)), Self.longestPause)
             usleep(UInt32(pause.nanoseconds / 1_000))
@@ -89,7 +90,7 @@ struct ClusterFounding {
         let greeters = ask(ports.whoGreeted())
         var others: [(name: String, urls: [String], futures: [EventLoopFuture<JoinInquiry.Reply>])]
         others = []
-        // All at once: one that is gone may take seconds.
+        // Query all peers concurrently, because an unreachable one may take seconds to time out.
         for other in configuration.initialCluster where other.name != name {
             var endpoints: [Endpoint] = []
             for url in other.urls { endpoints.append(try Endpoint(url, flag: "--initial-cluster")) }

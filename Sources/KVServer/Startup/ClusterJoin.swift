@@ -6,10 +6,10 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// Finds out who a member is that was added to a cluster which is there already: the others know it by
-/// its peer URLs, and give it its id.
+/// Obtains the identity of a member that was added to an existing cluster. The other members look
+/// it up by its peer URLs and return its ID.
 struct ClusterJoin {
-    /// What a member begins with.
+    /// The IDs and membership with which a joining member starts.
     struct Place {
         var clusterID: UInt64
         var memberID: MemberID
@@ -19,8 +19,8 @@ struct ClusterJoin {
     }
 
     static let noOtherMember: StartupError = .settings(
-        "--initial-cluster-state is existing, but --initial-cluster names no other member",
-        remedy: "name the members as `kvctl member add` printed them")
+        "--initial-cluster-state is existing, but --initial-cluster lists no other member",
+        remedy: "list the members as `kvctl member add` printed them")
 
     private static let pauseMicroseconds: UInt32 = 200_000
 
@@ -31,7 +31,7 @@ struct ClusterJoin {
     private let restore: RestoreRecord?
     private let waitsForReplacement: Bool
 
-    /// - Parameter restore: the record of a restored member that has yielded. It names the members.
+    /// - Parameter restore: The record of a restored member that has yielded. It lists the members.
     init(
         _ configuration: ServerConfiguration, restore: RestoreRecord?, dialer: PeerDialer,
         logger: Logger
@@ -53,12 +53,12 @@ struct ClusterJoin {
         self.logger = logger
     }
 
-    /// Asks until somebody answers.
+    /// Queries the other members until one returns this member's assignment.
     func place(_ notice: inout WaitingNotice) throws(StartupError) -> Place {
         var lastContact = NIODeadline.now()
         var rejection: (error: StartupError, since: NIODeadline)?
-        // Set once the cluster knows this member with another directory. It then waits through all
-        // steps of its replacement, because a restart would change nothing.
+        // Set once the cluster reports another directory for this member. The member then waits
+        // through all steps of its replacement, because a restart would change nothing.
         var loss: StartupError?
         let list = others.map(\.description).joined(separator: ", ")
         logger.info("looking for the cluster to join", metadata: ["members": "\(others)"])
@@ -78,12 +78,12 @@ struct ClusterJoin {
                 case .answer(.taken(let occupant)):
                     guard waitsForReplacement else { throw taken(occupant) }
                     loss = taken(occupant)
-                // One that has no data knows of no cluster.
+                // A peer without data has no cluster to join.
                 case .answer(.founding), .silence, .nothing: break
                 }
             }
             if let loss {
-                notice.update(.error, "\(loss). Until then this member waits")
+                notice.update(.error, "\(loss). This member waits until then")
             } else if let rejection, .now() > rejection.since + dialer.timeouts.joinRejection {
                 throw rejection.error
             } else if isRestored {
@@ -91,26 +91,29 @@ struct ClusterJoin {
                 notice.update(
                     .notice,
                     """
-                    waiting to join the restored cluster at \(list); check that these members run \
-                    and were restored from the same source
+                    waiting to join the restored cluster at \(list); check that these members are \
+                    running and were restored from the same source
                     """)
             } else if .now() < lastContact + dialer.timeouts.join {
-                // This wait ends by itself, so the service manager is not told that the start is over.
+                // This wait has a timeout, so do not report readiness to the service manager.
                 notice.probes.waiting(
                     rejection?.error.cause ?? "waiting to join the cluster at \(list)")
             } else {
                 throw StartupError(
-                    "none of \(list) answers",
-                    remedy: "check --initial-cluster, and that a majority of the members runs")
+                    "cannot join the cluster: none of \(list) responds",
+                    remedy: "check --initial-cluster, and that a majority of the members is running"
+                )
             }
-            // Others start when they like.
+            // The other members may still be starting.
             usleep(Self.pauseMicroseconds)
         }
     }
 
-    /// The members through which to join. After a restore they may belong to several clusters.
+    /// Returns the members through which to join. After a restore, peers may belong to different
+    /// clusters.
     private func survey() -> (candidates: [Endpoint], isRestored: Bool) {
-        // A record of an interrupted join would claim a place that this member does not have.
+        // The record of an interrupted join would claim a membership that this member does not
+        // have.
         let inquiry = RestoreInquiry.exchange(restore?.phase == .yielded ? restore : nil)
         let responses = others.map { inquiry.send(to: $0, by: dialer) }.map { try? $0.wait() }
         let sides = responses.compactMap { $0?.record }
@@ -124,7 +127,7 @@ struct ClusterJoin {
         return (members.map(\.0), true)
     }
 
-    /// Asks for this member's place, also under URLs that equal its own after name resolution.
+    /// Sends a join request, and retries with URLs that equal this member's after name resolution.
     private func ask(_ member: Endpoint) -> JoinInquiry.Reply {
         func ask(as urls: [String]) -> JoinInquiry.Reply {
             (try? JoinInquiry.ask(member, for: urls, by: dialer).wait()) ?? .nothing
@@ -143,7 +146,8 @@ struct ClusterJoin {
     private func unknown(_ known: [String]) -> StartupError {
         let urls = peerURLs.joined(separator: ",")
         return StartupError(
-            "no member was added with the peer URL \(urls); there are \(known.joined(separator: ", "))",
+            "no member was added with the peer URL \(urls); the cluster's peer URLs are "
+                + known.joined(separator: ", "),
             remedy: "first run: kvctl member add NAME --peer-urls=\(urls)")
     }
 
@@ -151,11 +155,11 @@ struct ClusterJoin {
         let id = String(occupant.memberID, radix: 16)
         return .directory(
             """
-            member \(id) ("\(occupant.name)") has run at \(peerURLs.joined(separator: ",")) already, with \
-            another data directory
+            member \(id) ("\(occupant.name)") has already run at \
+            \(peerURLs.joined(separator: ",")) with another data directory
             """,
             remedy: """
-                give it that directory back, or replace the member: kvctl member replace \
+                restore that directory, or replace the member: kvctl member replace \
                 \(occupant.name.isEmpty ? id : occupant.name)
                 """)
     }

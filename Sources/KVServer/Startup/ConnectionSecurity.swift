@@ -2,19 +2,19 @@ import Logging
 import SecureTransport
 import SocketTransport
 
-/// How this member's connections are secured, whoever opens them. Used on its loop only.
+/// The TLS state for all of this member's inbound and outbound connections. Used on its loop only.
 ///
-/// `@unchecked Sendable`: made before the loop has anything to do with it.
+/// `@unchecked Sendable`: it is created before the loop first uses it.
 final class ConnectionSecurity: @unchecked Sendable {
-    /// For clients and for those who watch members; nil without a certificate.
+    /// TLS for client and monitoring listeners; nil without a certificate.
     let clients: ListenerSecurity?
-    /// The same for `StartupProbes`, which speak HTTP/1.1 only.
+    /// The same for `StartupProbes`, which serves only HTTP/1.1.
     let startupProbes: ListenerSecurity?
-    /// For members that connect to this one; nil without a certificate.
+    /// TLS for peer listeners; nil without a certificate.
     let members: ListenerSecurity?
     let dialer: PeerDialer
 
-    /// Reads the files, so that a member doesn't start with some that can't be used.
+    /// Loads the TLS files, so that an unusable file fails the startup.
     init(
         _ settings: TLSSettings, timeouts: PeerTimeouts = PeerTimeouts(), loop: SocketLoop,
         logger: Logger

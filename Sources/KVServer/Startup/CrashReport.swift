@@ -1,12 +1,12 @@
 import Glibc
 
-/// What Swift's runtime writes when the process crashes. It shows the memory that registers point to, and
-/// that may be a key or a value.
+/// Configures the Swift runtime's crash report. By default it shows the memory that registers point
+/// to, which may contain a key or a value.
 enum CrashReport {
     private static let variable = "SWIFT_BACKTRACE"
 
-    /// Sees to it that no memory is shown. The runtime has read its settings before `main`, so the program
-    /// begins anew within its process, unless whoever started it has said what is to be shown.
+    /// Disables the register dump, unless `SWIFT_BACKTRACE` already controls it. The runtime reads
+    /// its settings before `main`, so the process re-executes itself.
     static func leaveOutMemory() {
         let settings = getenv(variable).map { String(cString: $0) } ?? ""
         guard !settings.contains("registers="), !settings.contains("enable=no") else { return }
@@ -15,7 +15,8 @@ enum CrashReport {
         guard setenv(variable, wanted, 1) == 0,
             readlink("/proc/self/exe", &path, Int(PATH_MAX)) > 0
         else { return }
-        // It comes back only if it fails; a member that serves is worth more than one that is silent.
+        // `execv` returns only on failure. Continue then, because serving matters more than the
+        // report.
         execv(path, CommandLine.unsafeArgv)
     }
 }

@@ -1,20 +1,21 @@
 import Settings
 import SocketTransport
 
-/// A URL of the form `http://host:port` or `https://host:port`, as etcd's flags have them.
+/// A URL of the form `http://host:port` or `https://host:port`, as in etcd's flags.
 struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     var host: String
     var port: Int
-    /// Whether it is reached over TLS.
+    /// Whether the URL uses TLS.
     var isSecure = false
 
-    /// Member ids are made from this text, so it must stay the same for what was ever accepted.
+    /// The canonical URL. Member IDs are derived from it, so it must never change for a URL that
+    /// was once accepted.
     var description: String { (isSecure ? "https://" : "http://") + address }
 
     /// Whether the host is an IPv6 address.
     var isIPv6: Bool { host.utf8.contains(UInt8(ascii: ":")) }
 
-    /// The place alone, which two URLs can share.
+    /// The host and port, without the scheme.
     var address: String {
         isIPv6 ? "[\(host)]:\(port)" : "\(host):\(port)"
     }
@@ -25,12 +26,12 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.isSecure = isSecure
     }
 
-    /// Reads one URL given for `flag`.
+    /// Parses one URL. `flag` names its source in errors.
     init(_ text: String, flag: String) throws(StartupError) {
         func invalid(_ reason: String) -> StartupError {
             .settings(
                 "\(flag) has \"\(text)\": \(reason)",
-                remedy: "write it as http://HOST:PORT or https://HOST:PORT")
+                remedy: "use the form http://HOST:PORT or https://HOST:PORT")
         }
         let address: ServerAddress
         do {
@@ -42,14 +43,14 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
         self.init(host: address.host, port: port, isSecure: address.isSecure ?? false)
     }
 
-    /// Reads a list separated by commas.
+    /// Parses a comma-separated list of URLs.
     static func list(_ text: String, flag: String) throws(StartupError) -> [Endpoint] {
         var endpoints: [Endpoint] = []
         for part in SettingText.list(text) {
             endpoints.append(try Endpoint(part, flag: flag))
         }
         guard !endpoints.isEmpty else {
-            throw .settings("\(flag) is empty", remedy: "give at least one URL")
+            throw .settings("\(flag) is empty", remedy: "set at least one URL")
         }
         return endpoints
     }
@@ -63,7 +64,7 @@ struct Endpoint: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension [Endpoint] {
-    /// The first that has its place in common with one of `others`.
+    /// Returns the first endpoint that has the same host and port as one of `others`.
     func first(sharedWith others: [Endpoint]) -> Endpoint? {
         first { endpoint in others.contains { $0.address == endpoint.address } }
     }

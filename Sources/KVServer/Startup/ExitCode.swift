@@ -1,18 +1,18 @@
 import NIOCore
 
-/// The code the process will end with, once somebody has decided it.
+/// The process's exit code, which the main thread waits for and any component can set.
 final class ExitCode: Sendable {
-    /// Instead of exiting, the process starts anew.
+    /// A pseudo exit code that makes the process re-execute itself.
     static let restart: Int32 = -1
 
     private let promise: EventLoopPromise<Int32>
 
     init(loop: EventLoop) { promise = loop.makePromise() }
 
-    /// Decides; later decisions change nothing.
+    /// Sets the code. Only the first call has an effect.
     func set(_ code: Int32) { promise.succeed(code) }
 
-    /// Blocks until it is decided, but at most this long. Returns whether it is.
+    /// Blocks until the code is set or `limit` has passed, and returns whether it is set.
     func isDecided(within limit: TimeAmount) -> Bool {
         let loop: any EventLoop = promise.futureResult.eventLoop
         let outcome: EventLoopPromise<Bool> = loop.makePromise()
@@ -21,6 +21,6 @@ final class ExitCode: Sendable {
         return (try? outcome.futureResult.wait()) ?? false
     }
 
-    /// Blocks until it is decided.
+    /// Blocks until the code is set, and returns it.
     func wait() -> Int32 { (try? promise.futureResult.wait()) ?? 1 }
 }

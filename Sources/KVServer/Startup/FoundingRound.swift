@@ -1,29 +1,29 @@
 import KVCore
 import RaftCore
 
-/// What the others said when an empty member with the settings of a new cluster asked them all, and what
-/// follows from it.
+/// Decides whether an empty member may bootstrap, from one round of its peers' responses.
 struct FoundingRound {
     /// Another initial member.
     struct Other {
         var name: String
         var urls: [String]
         var id: MemberID
-        /// From each of its URLs.
+        /// The reply from each of the member's URLs.
         var replies: [JoinInquiry.Reply]
 
         var description: String { "\(name) (\(urls.joined(separator: ",")))" }
     }
 
     enum Verdict {
-        /// There is no such cluster, or one in which this member has yet to begin.
+        /// The cluster does not exist, or this member has not run in it yet.
         case begin
-        /// The cluster is there and has a new place for this member: a lost one was replaced.
+        /// The cluster exists and has a new ID for this member, which replaces a lost one.
         case join(ClusterJoin.Place)
-        /// Not every initial member has answered, or not as it should. One that runs and can't say what
-        /// it knows isn't passed over, whatever the settings are.
+        /// An initial member has not responded, or its response does not match. `isNeeded`
+        /// overrides `--initial-cluster-wait=false`, for a running peer that cannot report its
+        /// state.
         case wait(reason: String, isNeeded: Bool)
-        /// The cluster is there and knows this member with another directory, or has added it.
+        /// The cluster exists, and has another directory on record for this member or has added it.
         case lost(StartupError)
     }
 
@@ -32,7 +32,7 @@ struct FoundingRound {
     var clusterID: UInt64
     var memberID: MemberID
     var others: [Other]
-    /// From members that take this one for one of theirs, initial or not.
+    /// The replies of members, initial or not, that connected to this one as part of their cluster.
     var greeters: [JoinInquiry.Reply] = []
 
     var verdict: Verdict {
@@ -50,27 +50,29 @@ struct FoundingRound {
         let missing = others.filter(\.isMissing).map(\.description)
         if !missing.isEmpty {
             let (verb, they, them) =
-                missing.count == 1 ? ("doesn't", "it", "it") : ("don't", "they", "them")
+                missing.count == 1 ? ("does not", "it", "it") : ("do not", "they", "them")
             reasons.append(
                 """
-                \(missing.joined(separator: ", ")) \(verb) answer; if \(they) never had data, \
-                --\(FlagTable.waiting)=false begins without \(them)
+                \(missing.joined(separator: ", ")) \(verb) respond; if \(they) never had data, \
+                --\(FlagTable.waiting)=false starts without \(them)
                 """)
         }
         guard !reasons.isEmpty else { return .begin }
         return .wait(
-            reason: "a new cluster is made when every initial member has answered: "
+            reason: "waiting for every initial member before bootstrapping a new cluster: "
                 + reasons.joined(separator: "; "),
             isNeeded: others.contains(where: \.isSilent))
     }
 
-    /// Who this member was, for the ones that know it; one with a leader says more than one without.
+    /// The peers' record of this member's earlier run. A record from a peer with a leader is
+    /// preferred.
     private var occupant: PeerJoin.Occupant? {
         var found: [PeerJoin.Occupant] = []
         for case .answer(.taken(let occupant)) in others.flatMap(\.replies) {
             found.append(occupant)
         }
-        // Others may be left over from a cluster that was given up, or have an address by mistake.
+        // Ignore other peers, which may be remnants of an abandoned cluster or have a wrong
+        // address.
         for case .answer(.taken(let occupant)) in greeters
         where occupant.hasLeader && (others.isEmpty || occupant.clusterID == clusterID) {
             found.append(occupant)
@@ -82,23 +84,24 @@ struct FoundingRound {
         let name = occupant.name.isEmpty ? name : occupant.name
         let cause = """
             the data directory is empty, but member \(String(occupant.memberID, radix: 16)) ("\(name)") \
-            has run at \(peerURLs.joined(separator: ",")) with another one
+            has run at \(peerURLs.joined(separator: ",")) with another directory
             """
         let replace = "kvctl member replace \(name)"
         let lostCount = 1 + others.count(where: \.isEmpty)
         guard !occupant.hasLeader, 2 * lostCount >= others.count + 1 else {
             return .directory(
-                cause, remedy: "give it that directory back, or replace the member: \(replace)")
+                cause, remedy: "restore that directory, or replace the member: \(replace)")
         }
         return .directory(
-            "\(cause), and \(lostCount) of \(others.count + 1) members have lost theirs",
+            "\(cause), and \(lostCount) of \(others.count + 1) members have lost their data",
             remedy: """
-                give them back, or make a new cluster of what is left: kvctl snapshot restore --help \
-                (\(replace) needs a majority that runs)
+                restore the directories, or create a new cluster from the remaining data: kvctl \
+                snapshot restore --help (\(replace) needs a running majority)
                 """)
     }
 
-    /// A lone founder would serve an empty store at an address where a cluster expects its new member.
+    /// Returns the error for a single initial member that another cluster has added. It would
+    /// otherwise serve an empty store at the address where that cluster expects its new member.
     private func addition(to cluster: UInt64) -> StartupError {
         .settings(
             """
@@ -111,19 +114,20 @@ struct FoundingRound {
                 """)
     }
 
-    /// What is wrong with an answer; nil if it is as it should be, or if there is none.
+    /// Returns the problem with a peer's response, or nil if it is acceptable or missing.
     private func complaint(about other: Other) -> String? {
         let check = "check --initial-cluster and --initial-cluster-token"
         func ids(_ cluster: UInt64) -> String {
-            "cluster \(String(cluster, radix: 16)), this one to \(String(clusterID, radix: 16))"
+            "cluster \(String(cluster, radix: 16)), but this member to "
+                + "\(String(clusterID, radix: 16))"
         }
         for case .answer(let answer) in other.replies {
             switch answer {
             case .founding(clusterID, other.id), .welcome(clusterID, _, _), .taken: return nil
             case .founding(clusterID, let id):
                 return """
-                    at the URL of \(other.description) answers member \(String(id, radix: 16)); check \
-                    --initial-cluster
+                    a different member, \(String(id, radix: 16)), responds at the URL of \
+                    \(other.description); check --initial-cluster
                     """
             case .founding(let cluster, _):
                 return "\(other.description) belongs to \(ids(cluster)); \(check)"
@@ -134,28 +138,29 @@ struct FoundingRound {
                     """
             case .unknown(let known):
                 return """
-                    \(other.description) knows no member at \(peerURLs.joined(separator: ",")), only at \
-                    \(known.joined(separator: ", ")); \(check), or add this one: kvctl member add
+                    \(other.description) has no member at \(peerURLs.joined(separator: ",")), \
+                    only at \(known.joined(separator: ", ")); \(check), or add this member: \
+                    kvctl member add
                     """
             }
         }
         guard other.isSilent else { return nil }
         return """
-            \(other.description) closes the connection without an answer, as the first release does; \
-            start it with this version
+            \(other.description) closes the connection without responding, as the first release \
+            does; upgrade it to this release
             """
     }
 }
 
 extension FoundingRound.Other {
-    /// It has no data either.
+    /// Whether the peer has no data either.
     fileprivate var isEmpty: Bool {
         replies.contains { if case .answer(.founding) = $0 { true } else { false } }
     }
 
     fileprivate var isMissing: Bool { replies.allSatisfy { $0 == .nothing } }
 
-    /// It runs, and nothing is known of it.
+    /// Whether the peer is running but closed the connection without responding.
     fileprivate var isSilent: Bool {
         replies.contains(.silence)
             && !replies.contains { if case .answer = $0 { true } else { false } }

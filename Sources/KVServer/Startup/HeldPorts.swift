@@ -2,14 +2,16 @@ import Logging
 import NIOCore
 import SocketTransport
 
-/// The ports of a first start, bound before its data directory exists and until its node listens there.
+/// Holds a new member's ports from before its data directory is initialized until the node listens
+/// on them.
 ///
-/// A directory belongs to the cluster that its first flags name, for ever. A start that fails because
-/// a port is in use must not decide that.
+/// A directory belongs permanently to the cluster named by the flags of its first start. A start
+/// that fails because a port is in use must therefore not initialize it.
 ///
 /// `@unchecked Sendable`: used on its loop only.
 final class HeldPorts: @unchecked Sendable {
-    /// Members of a cluster that lives dial again and again, few of them are enough.
+    /// The limit on recorded peers. A few suffice, because the members of a live cluster keep
+    /// dialing.
     private static let maxGreeters = 16
 
     private let loop: SocketLoop
@@ -18,7 +20,7 @@ final class HeldPorts: @unchecked Sendable {
 
     init(loop: SocketLoop) { self.loop = loop }
 
-    /// Binds the ports without listening: whoever connects meanwhile is refused, as before the start.
+    /// Binds the ports without listening, so that connections are still refused.
     func hold(_ endpoints: [Endpoint], logger: Logger) throws(StartupError) {
         do {
             try loop.submit { [self] in
@@ -31,8 +33,8 @@ final class HeldPorts: @unchecked Sendable {
         }
     }
 
-    /// Listens for members that ask who this one is, and tells them. Others who have no data may wait
-    /// for the answer, as this one waits for theirs.
+    /// Listens for join requests and responds with `answer`. Other empty members may be waiting for
+    /// this response, as this member waits for theirs.
     func answer(
         on endpoints: [Endpoint], _ answer: PeerJoin.Answer, security: ConnectionSecurity,
         logger: Logger
@@ -71,11 +73,11 @@ final class HeldPorts: @unchecked Sendable {
         greeters.append(endpoint)
     }
 
-    /// Where members are to be reached that have said hello since `answer`: they take this one for a
-    /// member of theirs.
+    /// Returns the endpoints of the peers that have sent a hello, and so consider this member part
+    /// of their cluster.
     func whoGreeted() -> [Endpoint] { (try? loop.submit { [self] in greeters }.wait()) ?? [] }
 
-    /// To be called on the loop, right before the node listens there itself.
+    /// Releases the ports. Call it on the loop, immediately before the node listens on them.
     func release() {
         for listener in listeners { listener.close() }
         listeners = []

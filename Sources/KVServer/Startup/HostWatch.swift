@@ -5,12 +5,13 @@ import NIOCore
 import ServiceProcess
 import SocketTransport
 
-/// What a member tells of the machine it runs on: open files, and room on the disk.
+/// Monitors the host's open files and disk space for status responses and metrics.
 ///
-/// The loop must not wait for a disk, so a thread looks once a second. If that hangs, nothing queues up
-/// behind it, and what it found last is no longer told.
+/// The loop must not wait for the disk, so a thread takes a sample once a second. If sampling
+/// hangs, no further work queues up, and the last sample stops being reported once it is stale.
 ///
-/// `@unchecked Sendable`: used on its loop only; the thread's work holds it to come back there.
+/// `@unchecked Sendable`: used on its loop only. The thread retains it only to hop back to the
+/// loop.
 final class HostWatch: @unchecked Sendable {
     private struct Finding {
         var time: NIODeadline
@@ -30,10 +31,10 @@ final class HostWatch: @unchecked Sendable {
     private var finding: Finding?
     private var isClosed = false
     var certificates: () -> [CertificateExpiry] = { [] }
-    /// Adds what other parts of the member know to a status response.
+    /// Adds the details from other components to a status response.
     var addClusterDetails: (inout MemberDetails) -> Void = { _ in }
 
-    /// - Parameter syncMicroseconds: see `SyncTimes`.
+    /// - Parameter syncMicroseconds: Returns the recent sync latency; see `SyncTimes`.
     init(
         directory: String, openFiles: OpenFiles, loop: SocketLoop, thread: DiskThread,
         syncMicroseconds: @escaping () -> UInt64?
@@ -45,7 +46,7 @@ final class HostWatch: @unchecked Sendable {
         self.syncMicroseconds = syncMicroseconds
     }
 
-    /// Looks now, and again and again.
+    /// Takes a sample now and schedules the next.
     func start() {
         guard !isClosed else { return }
         thread.submit { [self, directory] disk in
@@ -62,7 +63,7 @@ final class HostWatch: @unchecked Sendable {
 
     func close() { isClosed = true }
 
-    /// What is known now.
+    /// The current host details.
     var report: MemberDetails {
         var report = MemberDetails()
         report.version = Version.martlet
@@ -83,18 +84,18 @@ final class HostWatch: @unchecked Sendable {
         return report
     }
 
-    // MARK: - On the thread
+    // MARK: - Sampling, on the thread
 
     private static func openFileCount() -> UInt64? {
         let path = "/proc/self/fd"
         var status = stat()
-        // Since Linux 6.2 this is the number of open files; before, it is 0.
+        // Since Linux 6.2 the size is the number of open files. Earlier kernels report 0.
         if stat(path, &status) == 0, status.st_size > 0 { return UInt64(status.st_size) }
         guard let folder = opendir(path) else { return nil }
         defer { closedir(folder) }
         var count: UInt64 = 0
         while readdir(folder) != nil { count += 1 }
-        // `.`, `..` and the folder that is being read.
+        // Exclude `.`, `..` and the descriptor of the directory being read.
         return count - min(count, 3)
     }
 

@@ -3,7 +3,7 @@ import Glibc
 import Logging
 import ServiceProcess
 
-/// The program `kvserver`.
+/// The entry point of `kvserver`.
 @main
 enum KVServerCommand {
     static let versionText = "Martlet \(Version.martlet) (etcd API \(Version.etcdAPI))"
@@ -37,7 +37,7 @@ enum KVServerCommand {
             print(check.report)
             exit(check.problems.isEmpty ? 0 : ExitStatus.failed.rawValue)
         case .serve:
-            // Log rotation and closing terminals send it, and there is nothing to reload.
+            // Log rotation and closed terminals send SIGHUP, and there is nothing to reload.
             signal(SIGHUP, SIG_IGN)
             CrashReport.leaveOutMemory()
             let settings = try GivenSettings(commandLine, environment: environment)
@@ -50,8 +50,9 @@ enum KVServerCommand {
         }
     }
 
-    /// `kvctl member add` prints variables, which a configuration file overrules. The added member would
-    /// then create a cluster of its own.
+    /// Rejects a join that a configuration file would override. `kvctl member add` prints
+    /// environment variables, which are ignored with a file, so the added member would bootstrap
+    /// its own cluster.
     private static func checkIgnoredJoin(
         _ settings: GivenSettings, _ environment: [String: String]
     ) throws(StartupError) {
@@ -63,8 +64,8 @@ enum KVServerCommand {
         else { return }
         throw .settings(
             """
-            \(variable.name) is existing, but \(file) overrules all variables, and would create a new \
-            cluster
+            \(variable.name) is existing, but \(file) overrides all variables and would create a \
+            new cluster
             """,
             remedy: """
                 put initial-cluster and "initial-cluster-state: existing" into that file, or unset the \
@@ -87,24 +88,26 @@ enum KVServerCommand {
         return logger
     }
 
-    /// Says where settings came from, and which of them count for nothing.
+    /// Logs the sources of the settings, and warns about the ignored ones.
     private static func tell(_ settings: GivenSettings, _ logger: Logger) {
         func names(_ names: [String]) -> Logger.Metadata {
             ["names": "\(names.joined(separator: ","))"]
         }
         if let file = settings.file {
-            logger.info("settings from a file", metadata: ["file": "\(file)"])
+            logger.info("using a configuration file", metadata: ["file": "\(file)"])
         }
         if !settings.overruled.isEmpty {
             logger.warning(
-                "flags and variables count for nothing beside a configuration file",
+                "ignoring flags and environment variables because a configuration file is used",
                 metadata: names(settings.overruled))
         }
         let variables = settings.variables
-        if !variables.isEmpty { logger.info("flags from variables", metadata: names(variables)) }
+        if !variables.isEmpty {
+            logger.info("using settings from environment variables", metadata: names(variables))
+        }
         if !settings.unknownVariables.isEmpty {
             logger.warning(
-                "variables that no flag belongs to are ignored",
+                "ignoring environment variables that match no flag",
                 metadata: names(settings.unknownVariables))
         }
         for note in settings.notes { logger.warning("\(note)") }

@@ -4,9 +4,9 @@ import NIOCore
 import SecureTransport
 import SocketTransport
 
-/// TLS on the addresses of one kind that this member listens on. Used on its loop only.
+/// Adds TLS to this member's client or peer listeners. Used on its loop only.
 final class ListenerSecurity {
-    /// Who connects there.
+    /// The kind of party that connects to the listener.
     enum Others: String {
         case clients
         case members
@@ -25,9 +25,9 @@ final class ListenerSecurity {
     private let approval: TLSServerGate.Approval?
     private let logger: Logger
 
-    /// - Parameter approval: has the last word on a certificate that is in order otherwise.
+    /// - Parameter approval: A final check for a certificate that passed all other verification.
     ///
-    /// - Throws: what is wrong with the files.
+    /// - Throws: `TLSFileError` if a TLS file is unusable.
     init(
         _ options: TLSOptions, for others: Others, approval: TLSServerGate.Approval? = nil,
         timeouts: PeerTimeouts = PeerTimeouts(), logger: Logger
@@ -43,8 +43,8 @@ final class ListenerSecurity {
 
     var material: TLSMaterial { source.current }
 
-    /// Has connections at `endpoint` speak TLS: all of them behind `https://`, and those that like behind
-    /// `http://`, so that a cluster can go over to it while it serves.
+    /// Wraps a channel initializer with TLS. An `https://` endpoint requires TLS. An `http://`
+    /// endpoint accepts both TLS and plaintext, so that a cluster can migrate without downtime.
     func adding(
         _ addHandlers: @escaping (SocketChannel) throws -> Void, at endpoint: Endpoint
     ) -> (SocketChannel) throws -> Void {
@@ -69,7 +69,7 @@ final class ListenerSecurity {
 }
 
 extension Logger {
-    /// Says what came of reading certificates.
+    /// Logs the outcome of loading or reloading certificates.
     func tell(_ change: TLSSource.Change, for others: String) {
         switch change {
         case .reloaded(let material):
@@ -78,11 +78,11 @@ extension Logger {
                 metadata["certificate"] = "\(certificate.title)"
                 metadata["until"] = "\(CalendarTime(seconds: certificate.notAfter).text)"
             }
-            info("certificates for TLS were read", metadata: metadata)
+            info("loaded TLS certificates", metadata: metadata)
             if let objection = material.ownObjection { warning("\(objection)") }
         case .unusable(let error):
             self.error(
-                "certificates changed and can't be used, the former ones go on: \(error)")
+                "cannot load the changed TLS certificates; keeping the previous ones: \(error)")
         }
     }
 }

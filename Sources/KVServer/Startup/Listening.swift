@@ -7,10 +7,10 @@ extension SocketListener {
     /// Listens on all addresses of these endpoints. See `ListenAddress`.
     ///
     /// - Parameters:
-    ///   - openFiles: what these connections may use of the process's open files; nil where they are few
-    ///     and needed.
-    ///   - security: how these connections speak TLS; nil if none does.
-    /// - Throws: as `init`, of the first address that can't be bound.
+    ///   - openFiles: The open file limit for these connections; nil for the few essential ones,
+    ///     such as those of peers.
+    ///   - security: The TLS configuration; nil for plaintext only.
+    /// - Throws: The error of `init` for the first address that cannot be bound.
     static func all(
         of endpoints: [Endpoint], backlog: Int32?, openFiles: OpenFiles?,
         security: ListenerSecurity? = nil, loop: SocketLoop, logger: Logger,
@@ -30,17 +30,17 @@ extension SocketListener {
                                     return false
                                 }
                                 logger.warning(
-                                    "turning clients away: \(openFiles.remedy)",
+                                    "rejecting client connections: \(openFiles.remedy)",
                                     metadata: ["at": "\(endpoint)"])
                                 return true
                             }
                         ) { error in
                             let remedy =
                                 error.errnoCode == EMFILE
-                                ? "raise the limit of open files (ulimit -n)"
-                                : "the machine has no room for more"
+                                ? "raise the open file limit (ulimit -n)"
+                                : "the machine is out of resources for more connections"
                             logger.warning(
-                                "new connections wait: \(remedy)",
+                                "delaying new connections: \(remedy)",
                                 metadata: ["at": "\(endpoint)", "error": "\(error)"])
                         })
                 }

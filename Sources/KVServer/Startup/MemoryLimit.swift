@@ -4,13 +4,13 @@ import Replica
 
 /// The tightest limit on this process's memory: its cgroup's, an rlimit, or the machine's RAM.
 struct MemoryLimit: Equatable, Sendable {
-    /// For the program, thread stacks, the log's tail and peers' buffers.
+    /// The memory reserved for the program, thread stacks, the log's tail and peer buffers.
     private static let reservedBytes: UInt64 = 128 << 20
-    /// Memory for each byte that counts towards the quota: about 1.4 for small keys, twice that
-    /// while a snapshot is taken, and 0.1 for the change history.
+    /// The memory needed per byte of the space quota: about 1.4 for small keys, twice that during a
+    /// snapshot, and 0.1 for the change history.
     private static let bytesPerDataByte: UInt64 = 3
-    /// Mapped but not resident: 8 MiB for each thread's stack, and address space that the allocator
-    /// retains.
+    /// Memory that is mapped but not resident: 8 MiB for each thread's stack, and address space
+    /// that the allocator retains.
     private static let unusedMappingBytes: UInt64 = 128 << 20
 
     let bytes: UInt64
@@ -18,7 +18,7 @@ struct MemoryLimit: Equatable, Sendable {
     /// An rlimit applies to mapped memory, a cgroup's limit only to resident memory.
     var limitsMappings: Bool = false
 
-    /// As it was when the process started.
+    /// The limit at the time the process started.
     static let current: MemoryLimit = {
         let pages = UInt64(clamping: sysconf(Int32(_SC_PHYS_PAGES)))
         let ram = MemoryLimit(
@@ -36,23 +36,24 @@ struct MemoryLimit: Equatable, Sendable {
         Int(min(256 << 20, max(UInt64(Self.minClientBytes), residentBytes / 8)))
     }
 
-    /// Room for a few requests and responses of the largest default size.
+    /// The smallest client memory budget, which holds a few requests and responses of the default
+    /// maximum size.
     static let minClientBytes: Int = 16 << 20
 
-    /// The largest quota that fits beside the client memory budget.
+    /// Returns the largest space quota that fits in addition to the client memory budget.
     func dataBytes(beside clientBytes: Int) -> UInt64 {
         let rest: UInt64 = residentBytes - min(Self.reservedBytes, residentBytes / 2)
         // A budget that does not fit must not make every write compact the history.
         return (rest - min(UInt64(clientBytes), rest * 7 / 8)) / Self.bytesPerDataByte
     }
 
-    /// Settings under which history is compacted before this limit is reached.
+    /// Returns the settings adjusted so that the history is compacted before this limit is reached.
     func applied(to settings: ReplicaSettings, clientBytes: Int, logger: Logger) -> ReplicaSettings
     {
         let dataBytes: UInt64 = dataBytes(beside: clientBytes)
         var settings = settings
         settings.history.memoryBudgetBytes = dataBytes
-        // The memory budget holds clients back long before this count does.
+        // Raise this count so that the memory budget throttles clients long before it is reached.
         settings.maxParkedRequests = max(
             settings.maxParkedRequests, 2 * (clientBytes / ClientAccount.cost(ofRequestBytes: 0)))
         // A restart reads the log since the last snapshot into memory.
@@ -60,9 +61,9 @@ struct MemoryLimit: Equatable, Sendable {
         if settings.store.quotaBytes > dataBytes {
             logger.warning(
                 """
-                the memory limit cannot hold the quota: history is compacted early, but live keys can \
-                exhaust memory; raise the limit, lower --client-memory-bytes, or set \
-                --quota-backend-bytes=\(dataBytes)
+                the memory limit is too low for the space quota: history is compacted early, but \
+                live keys can exhaust memory; raise the limit, lower --client-memory-bytes, or \
+                set --quota-backend-bytes=\(dataBytes)
                 """,
                 metadata: [
                     "limit": "\(bytes)", "source": "\(source)",
@@ -82,8 +83,9 @@ struct MemoryLimit: Equatable, Sendable {
         }
     }
 
-    /// The limits of the process's cgroup and its ancestors, in cgroup v1 and v2. A container
-    /// without a cgroup namespace has its own cgroup mounted as the root, which is visited too.
+    /// Returns the limits of the process's cgroup and its ancestors, in cgroup v1 and v2. The root
+    /// is included, because a container without a cgroup namespace has its own cgroup mounted
+    /// there.
     static func cgroupLimits(reading read: (String) -> String) -> [MemoryLimit] {
         read("/proc/self/cgroup").split(separator: "\n").flatMap { line -> [MemoryLimit] in
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)

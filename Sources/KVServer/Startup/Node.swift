@@ -7,9 +7,9 @@ import RaftCore
 import Replica
 import SocketTransport
 
-/// All parts of a running member, on one event loop.
+/// All components of a running member, on one event loop.
 ///
-/// `@unchecked Sendable`: made on its loop and used there only; other threads hop onto the loop.
+/// `@unchecked Sendable`: created and used only on its loop. Other threads hop onto the loop.
 final class Node: @unchecked Sendable {
     private let configuration: ServerConfiguration
     private let loop: SocketLoop
@@ -32,7 +32,8 @@ final class Node: @unchecked Sendable {
     /// How long a stopping member waits for its last audit lines to be written.
     private static let auditCloseLimit: TimeAmount = .seconds(1)
 
-    /// How far work on whole snapshots and large ranges stands back behind what clients wait for.
+    /// The `nice` value of threads for snapshots and large ranges, which yield to latency-sensitive
+    /// work.
     static let bulkNiceness: Int32 = 10
 
     init(
@@ -102,11 +103,12 @@ final class Node: @unchecked Sendable {
         peers.deliver = { event in replica.submit(event) }
         peers.directoryRecord = { member in replica.directoryRecord(of: member) }
         peers.wasRemoved = { [logger, loop] in
-            // Nothing is left to do here, and a restart changes nothing. Others may still have to hear of it.
+            // Exit successfully, because a restart would change nothing. The delay lets peers learn
+            // of the removal.
             logger.notice(
                 """
-                this member was removed from the cluster, and stops; its data directory is of no use any \
-                more. To have one here again, remove the directory and add a member
+                this member was removed from the cluster and is stopping; its data directory is \
+                obsolete. To run a member here again, remove the directory and add a new member
                 """, metadata: ["directory": "\(directory)"])
             loop.scheduleTask(in: .seconds(1)) { exit.set(0) }
         }
@@ -124,19 +126,20 @@ final class Node: @unchecked Sendable {
         logWriter.completed = { completion in replica.submit(.diskCompleted(completion)) }
     }
 
-    /// Has a restored member look for others that were restored too. To be called before `start`.
+    /// Starts coordinating with other members that may also have been restored. Call it before
+    /// `start`.
     func coordinate(_ restore: RestoreRecord, plan: FencingPlan?, dialer: PeerDialer) {
         peers.restore = RestoreCoordinator(
             restore, superseding: plan?.sourceClusterID, directory: configuration.dataDirectory,
             replica: replica, dialer: dialer,
             logger: logger
         ) { [loop, exit] in
-            // After the response that tells the winner.
+            // Restart only after the response that notifies the winner has been sent.
             loop.execute { exit.set(ExitCode.restart) }
         }
     }
 
-    /// Resumes what the data directory says about fencing. To be called before `start`.
+    /// Resumes fencing from the state in the data directory. Call it before `start`.
     func resumeFencing(_ fence: Fence?, plan: FencingPlan?, dialer: PeerDialer) {
         if let fence { fenceReceiver.resume(fence) }
         foundingDoubt?.supersededClusterID = plan?.sourceClusterID
@@ -149,8 +152,8 @@ final class Node: @unchecked Sendable {
 
     /// Listens for peers and joins the cluster.
     ///
-    /// - Throws: what `SocketListener` throws of an address that can't be bound; `StartupError` if the
-    ///   settings are those of another member.
+    /// - Throws: The `SocketListener` error for an address that cannot be bound, or `StartupError`
+    ///   if the settings belong to another member.
     func start() throws {
         let status = replica.status
         try configuration.checkName(against: status.members, of: status.id)
@@ -160,7 +163,7 @@ final class Node: @unchecked Sendable {
         try peers.start(listeningOn: configuration.listenPeers, status: replica.status)
     }
 
-    /// Listens for clients. To be called after `start`.
+    /// Listens for clients. Call it after `start`.
     func serve() throws {
         try clients.listen(on: configuration.listenClients)
         try clients.listen(forHTTPOn: configuration.listenClientHTTP)
@@ -169,20 +172,21 @@ final class Node: @unchecked Sendable {
         fenceSender?.start()
     }
 
-    /// Stops accepting, hands leadership over, finishes what was accepted, leaves.
+    /// Shuts down gracefully: stops accepting requests, transfers leadership, finishes the accepted
+    /// requests, and exits.
     func shutDown(limit: TimeAmount) {
         guard !isStopping else { return }
         isStopping = true
         clients.stopAccepting()
         replica.submit(.shuttingDown)
-        // Behind the event just submitted, so that the transfer shows in the status.
+        // Run after the event just submitted, so that the status shows the transfer.
         loop.execute { self.waitForHandOver(until: .now() + limit) }
     }
 
-    /// Looks every few milliseconds whether somebody else leads and every call is answered.
+    /// Polls until leadership is transferred and all requests are complete, then closes everything.
     private func waitForHandOver(until deadline: NIODeadline) {
         let status = replica.status
-        // A leader that nobody can follow, because the others are gone, has nothing to hand over.
+        // A leader without a reachable successor starts no transfer, and need not wait.
         let isFree = status.isLeader ? !status.isTransferring : !status.isDrainingForwards
         guard (isFree && clients.isIdle) || .now() >= deadline else {
             loop.scheduleTask(in: .milliseconds(2)) { self.waitForHandOver(until: deadline) }

@@ -1,31 +1,31 @@
 import ServiceProcess
 
-/// The process's limit of open files, and what of it clients may use.
+/// The process's open file limit, and the part of it that clients may use.
 ///
-/// A connection is an open file. Without a limit of their own, idle clients take the last one, and
-/// the member can't open the next segment of its log: it would have to stop.
+/// Each connection takes a descriptor. Without a separate limit, idle clients could take them all,
+/// and the member would have to stop when it cannot open the next log segment.
 struct OpenFiles: Sendable {
-    /// Kept back for the log, snapshots and the other members: some thirty files are open in the
-    /// worst case seen, a link to each member more.
+    /// The descriptors reserved for the log, snapshots and peers. The worst case observed is about
+    /// thirty, plus the links to each member.
     private static let usualReserve = 128
 
-    /// The limit in force.
+    /// The effective limit.
     let limit: Int
-    /// Files of that which clients can't have.
+    /// The number of descriptors that clients cannot use.
     var reserve: Int { min(Self.usualReserve, limit / 4) }
-    /// A client whose connection gets this number, or a higher one, is turned away. The kernel gives
-    /// the lowest free number, so as many files are open then.
+    /// A client connection with this descriptor or a higher one is rejected. The kernel assigns the
+    /// lowest free descriptor, so its value shows how many files are open.
     var clientCeiling: Int32 { Int32(clamping: limit - reserve) }
 
-    /// Raises the soft limit as far as the hard one allows.
+    /// Raises the soft limit to the hard limit.
     static func raiseLimit() -> OpenFiles { OpenFiles(limit: OpenFileLimit.raise()) }
 
-    /// What an operator is told when a client is turned away.
+    /// The cause and remedy to log when a client connection is rejected.
     var remedy: String {
         """
-        \(limit - reserve) files are open, and the other \(reserve) of the limit of \(limit) are kept \
-        for the log and the other members; raise the limit of open files (ulimit -Hn, LimitNOFILE= \
-        of a systemd unit)
+        \(limit - reserve) files are open, and the other \(reserve) of the limit of \(limit) are \
+        reserved for the log and peers; raise the open file limit (ulimit -Hn, or LimitNOFILE= in \
+        the systemd unit)
         """
     }
 }

@@ -5,7 +5,8 @@ import SocketTransport
 /// Checks that `--initial-cluster` and `--initial-advertise-peer-urls` give this member the same
 /// URLs. As in etcd, they need only be equal after name resolution.
 struct PeerURLCheck: Sendable {
-    /// A new pod's DNS record appears some time after the pod has started.
+    /// How long to retry name resolution. A new pod's DNS record appears some time after the pod
+    /// starts.
     private static let resolutionLimit = TimeAmount.seconds(30)
 
     var listed: [Endpoint]
@@ -13,9 +14,9 @@ struct PeerURLCheck: Sendable {
     /// The error to report if they differ.
     var mismatch: StartupError
 
-    /// Compares once.
+    /// Compares the URLs once, and throws `mismatch` if they differ.
     ///
-    /// - Returns: why a name does not resolve; nil if the URLs are equal.
+    /// - Returns: The error for a name that does not resolve, or nil if the URLs are equal.
     func compare(resolvesNames: Bool = true) throws(StartupError) -> StartupError? {
         switch ResolvableURL.compare(
             listed.map(\.resolvable), advertised.map(\.resolvable), resolvesNames: resolvesNames)
@@ -25,11 +26,11 @@ struct PeerURLCheck: Sendable {
         case .unresolved(let reason):
             return StartupError(
                 "\(mismatch.cause), and \(reason)",
-                remedy: "check DNS or /etc/hosts, or make them the same")
+                remedy: "check DNS or /etc/hosts, or use the same URLs in both")
         }
     }
 
-    /// Compares, and retries while a name does not resolve.
+    /// Compares the URLs, and retries while a name does not resolve.
     func wait(_ notice: inout WaitingNotice) throws(StartupError) {
         let deadline = NIODeadline.now() + Self.resolutionLimit
         while let unresolved = try compare() {

@@ -4,11 +4,12 @@ import Glibc
 import Logging
 import Replica
 
-/// How a restored member gives way to another: the process restarts itself, sets its files aside,
-/// and joins like an empty member. A crash at any point leads to the same path.
+/// Makes a restored member yield to another member's restore. The process re-executes itself, moves
+/// its files aside, and joins like an empty member. After a crash at any point, it resumes the same
+/// path.
 enum RestoreYield {
-    /// The record of a member that has given up its directory and has no new one yet. It replaces
-    /// the `--initial-…` settings.
+    /// Returns the record of a member that has yielded and has no new directory yet. The record
+    /// replaces the `--initial-…` settings.
     static func pending(in directory: String) -> RestoreRecord? {
         var disk = UntouchedDisk(directory: directory)
         defer { disk.closeAll() }
@@ -37,15 +38,16 @@ enum RestoreYield {
         try record.setFilesAside(on: &disk)
         do throws(DiskError) { try target.syncDirectory() } catch { throw .disk(error) }
         logger.notice(
-            "this member's restored files were set aside; they hold no client writes",
+            "this member's restored files were moved aside; they hold no client writes",
             metadata: ["directory": "\(path)"])
     }
 
     /// Replaces the process image, so that supervisors see no exit.
     ///
-    /// - Returns: only on failure.
+    /// - Returns: The error. The function returns only on failure.
     static func restartProcess() -> StartupError {
-        // By its real path the program keeps its name in `ps`; an upgrade may have unlinked that.
+        // The real path keeps the program's name in `ps`, but an upgrade may have unlinked that
+        // file.
         if let path = realpath("/proc/self/exe", nil) { execv(path, CommandLine.unsafeArgv) }
         execvp(CommandLine.arguments[0], CommandLine.unsafeArgv)
         return StartupError(

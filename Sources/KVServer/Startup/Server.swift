@@ -10,23 +10,23 @@ import ServiceProcess
 import SocketTransport
 import Synchronization
 
-/// The life of a kvserver process.
+/// The lifecycle of a kvserver process, from startup to exit.
 enum Server {
-    /// How long a stopping leader waits for a successor, and a stopping member for its last
-    /// answers to leave.
+    /// How long a stopping member waits for the leadership transfer and for its last responses.
     private static let handOverLimit = TimeAmount.seconds(2)
     private static let stopSignals = [SIGTERM, SIGINT]
-    /// A start that takes longer answers probes on the client URLs.
+    /// If the startup takes longer than this, health probes are served on the client URLs.
     private static let slowStart = TimeAmount.seconds(2)
     private static let isStopRequested = Atomic(false)
 
-    /// Serves until SIGTERM or SIGINT, or until the member can't go on.
+    /// Serves until SIGTERM or SIGINT, or until a fatal error.
     static func run(_ configuration: ServerConfiguration, logger: Logger) throws(StartupError) {
         signal(SIGPIPE, SIG_IGN)
         let openFiles = OpenFiles.raiseLimit()
         let lock = try lock(configuration.dataDirectory)
         let applyRecord = try ApplyRecord(directory: configuration.dataDirectory)
-        // Until there is something to hand over or to finish.
+        // Until the node runs there is nothing to transfer or finish, so a signal exits
+        // immediately.
         let early = SignalWatch(signals: stopSignals) { _ in
             applyRecord.noteOrderlyStop()
             _exit(ExitStatus.done.rawValue)
@@ -61,7 +61,8 @@ enum Server {
                     logger: logger,
                     exit: exit)
             }.wait()
-            // Like a lone founder, it first listens for a cluster that knows it (`FoundingDoubt`).
+            // Like a single initial member, first listen for a cluster that has this member on
+            // record (`FoundingDoubt`).
             let listensFirst: Bool =
                 isUnused && restore == nil && fencingPlan == nil && configuration.waitsForMembers
             try loop.submit {
@@ -111,7 +112,7 @@ enum Server {
         Glibc.exit(code == ExitCode.restart ? ExitStatus.done.rawValue : code)
     }
 
-    /// Whether the directory belongs to a member that has never run, as after a restore.
+    /// Returns whether the directory belongs to a member that has never run, as after a restore.
     private static func hasUnusedDirectory(_ configuration: ServerConfiguration) -> Bool {
         var disk: PosixDisk = PosixDisk(directory: configuration.dataDirectory)
         defer { disk.closeAll() }
@@ -127,26 +128,28 @@ enum Server {
         }
     }
 
-    /// Says which entry stops this member and waits for the operator, instead of being restarted
-    /// over and over.
+    /// Reports the entry that keeps crashing this member and waits for the operator, to avoid a
+    /// crash loop.
     private static func waitBeside(
         _ entry: UInt64, _ configuration: ServerConfiguration, _ probes: StartupProbes,
         _ logger: Logger
     ) -> Never {
-        probes.waiting("entry \(entry) of the log stopped this member; its log gives the remedy")
+        probes.waiting(
+            "entry \(entry) of the log stopped this member; see the member's log for the remedy")
         logger.critical(
             """
-            entry \(entry) of the log stopped this member \(ApplyRecord.patience) times; it waits \
-            and serves nothing. Keep the data directory and report the entry; start a version that \
-            can apply it after removing the file applying, or remove this member and add it again
+            entry \(entry) of the log stopped this member \(ApplyRecord.patience) times; it now \
+            waits without serving. Keep the data directory and report the entry. Then delete the \
+            file "applying" and start a release that can apply the entry, or remove this member \
+            and add it again
             """,
             metadata: ["directory": "\(configuration.dataDirectory)"])
-        // Otherwise systemd would take it for a start that hangs, and begin anew.
+        // Otherwise systemd would time out the startup and restart the member.
         ServiceManager.notify("READY=1", "STATUS=entry \(entry) of the log stopped this member")
         while true { pause() }
     }
 
-    /// Opens the data directory, or makes it for a new cluster.
+    /// Opens the data directory, or initializes it by bootstrapping or joining a cluster.
     private static func recover(
         _ configuration: ServerConfiguration, boot: UInt64, _ ports: HeldPorts,
         _ probes: StartupProbes, _ security: ConnectionSecurity, logger: Logger
@@ -181,24 +184,25 @@ enum Server {
             let identity: DirectoryIdentity
             if let known {
                 identity = known
-                // A restore draws random ids, which never match the settings.
+                // A restore generates random IDs, which never match the settings.
                 if restore == nil { compare(known, with: configuration, logger) }
             } else {
                 identity = try bootstrap(configuration, joining: place, &disk)
-                logger.info("made a new data directory")
+                logger.info("initialized a new data directory")
             }
             var recovered = try RecoveredReplica.open(
                 &disk, identity: identity, limits: configuration.replica.store)
             try recovered.begin(boot: boot, on: &disk)
             disk.closeAll()
             if let torn = recovered.tornTail {
-                logger.warning("cut off a write that a crash tore", metadata: ["at": "\(torn)"])
+                logger.warning(
+                    "truncated a torn write left by a crash", metadata: ["at": "\(torn)"])
             }
             return (recovered, place?.restore ?? restore)
         }
     }
 
-    /// Whether this member is fenced, and whom it is to fence.
+    /// Loads the fence that applies to this member, and its plan for fencing another cluster.
     private static func fencing(
         _ configuration: ServerConfiguration, _ identity: DirectoryIdentity,
         _ restore: RestoreRecord?
@@ -213,7 +217,7 @@ enum Server {
         }
     }
 
-    /// Names the data directory in what goes wrong with it.
+    /// Runs `body`, and converts a `LogError` to a `StartupError` that names the data directory.
     private static func reading<Value>(
         _ configuration: ServerConfiguration, _ body: () throws(LogError) -> Value
     ) throws(StartupError) -> Value {
@@ -224,8 +228,8 @@ enum Server {
         }
     }
 
-    /// A restart goes by the directory's identity, as with etcd. Settings of a first start that would
-    /// found another member are worth a line: it may be the wrong directory.
+    /// Warns if the bootstrap settings describe a different member, which may indicate the wrong
+    /// directory. As in etcd, the directory's identity takes precedence.
     private static func compare(
         _ identity: DirectoryIdentity, with configuration: ServerConfiguration, _ logger: Logger
     ) {
@@ -236,7 +240,7 @@ enum Server {
             return
         }
         logger.warning(
-            "the data directory has its member and cluster already; settings of a first start are ignored",
+            "the data directory is already initialized; ignoring the bootstrap settings",
             metadata: [
                 "names": "\(configuration.initialSettings.joined(separator: ","))",
                 "id": "\(String(identity.memberID, radix: 16))",
@@ -249,7 +253,7 @@ enum Server {
         _ disk: inout PosixDisk
     ) throws(LogError) -> DirectoryIdentity {
         guard let memberID = place?.memberID ?? configuration.initialMemberID else {
-            preconditionFailure("--initial-cluster names this member, or the start is refused")
+            preconditionFailure("--initial-cluster must have been checked to list this member")
         }
         var generator = SystemRandomNumberGenerator()
         let identity = DirectoryIdentity(
@@ -266,7 +270,7 @@ enum Server {
 }
 
 extension StartupError {
-    /// What is wrong with a data directory.
+    /// Creates the error for a data directory that cannot be read or written.
     init(_ error: LogError, in directory: String) {
         self.init("data directory \(directory): \(error)", remedy: "nothing was overwritten")
         switch error {
@@ -275,19 +279,20 @@ extension StartupError {
         }
     }
 
-    /// A failure to bind, in words.
+    /// Converts a failure to bind into an error with a remedy.
     static func listening(_ error: any Error) -> StartupError {
         if let error = error as? StartupError { return error }
         if let error = error as? IOError, error.errnoCode == EADDRINUSE {
             return StartupError(
                 "a port is in use: \(error)",
-                remedy: "stop what uses it, or choose others with --listen-client-urls, "
-                    + "--listen-peer-urls and --listen-metrics-urls")
+                remedy: "stop the process that uses it, or change --listen-client-urls, "
+                    + "--listen-peer-urls or --listen-metrics-urls")
         }
         return StartupError(
-            "can't listen: \(error)",
+            "cannot listen: \(error)",
             remedy:
-                "check --listen-client-urls, --listen-peer-urls, --listen-metrics-urls and --listen-client-http-urls"
+                "check --listen-client-urls, --listen-peer-urls, --listen-metrics-urls and "
+                + "--listen-client-http-urls"
         )
     }
 }

@@ -4,62 +4,62 @@ import NIOCore
 import RaftCore
 import Replica
 
-/// What the flags mean, once they agree with one another.
+/// The validated configuration of a member.
 struct ServerConfiguration: Sendable {
     var name: String
     var dataDirectory: String
     var listenClients: [Endpoint]
     /// Additional addresses for the HTTP endpoints of the client port, without gRPC.
     var listenClientHTTP: [Endpoint] = []
-    /// Where metrics and health are served besides.
+    /// Additional addresses for metrics and health.
     var listenMonitoring: [Endpoint] = []
     var advertiseClients: [String]
     var listenPeers: [Endpoint]
-    /// Every initial member by name, with its peer URLs. It needn't agree with the rest where the data
-    /// directory has an identity.
+    /// The name and peer URLs of every initial member. It need not be consistent with the other
+    /// settings once the data directory has an identity.
     var initialCluster: [(name: String, urls: [String])]
     var clusterToken: String
     var isNewCluster: Bool
-    /// Whether a new cluster is only made when every initial member has answered.
+    /// Whether the bootstrap waits until every initial member has responded.
     var waitsForMembers = true
     var maxRequestBytes: Int
-    /// Whether the JSON gateway is there.
+    /// Whether the JSON gateway and the web UI are enabled.
     var servesJSON = true
-    /// Who may see more of the member's health than whether it serves.
+    /// Access control for `/health?details`.
     var healthDetails = DetailsAccess()
-    /// Web pages that browsers may let call this member.
+    /// The allowed CORS origins.
     var allowedOrigins: [String] = []
-    /// A call that takes longer is worth a line.
+    /// Requests that take longer than this are logged.
     var slowCall = TimeAmount.milliseconds(300)
-    /// Nil if no calls are traced.
+    /// Nil if tracing is disabled.
     var tracing: TraceSettings?
-    /// What is allowed and hardly meant, or passed over.
+    /// Warnings about settings that are ignored or probably unintended.
     var notes: [String] = []
-    /// How connections are secured.
     var tls = TLSSettings()
-    /// Passwords and tokens.
+    /// The settings for passwords and tokens.
     var users = UserSettings()
     var callRates = CallLimits.Rates()
     /// The limit of the `MemoryBudget`.
     var clientMemoryBytes: Int = MemoryLimit.current.defaultClientBytes
-    /// Where changes are written down; nil for nowhere.
+    /// The audit log's settings; nil if it is disabled.
     var audit: AuditLog.Settings?
-    /// How long the loop looks for work before it sleeps, while work is frequent.
+    /// How long the loop busy-polls before it sleeps, while requests are frequent.
     var idlePoll: TimeAmount
-    /// How much history is kept; nil to keep all.
+    /// The retention of automatic compaction; nil to retain all revisions.
     var autoCompaction: AutoCompaction?
     var replica: ReplicaSettings
-    /// The `--initial-…` settings that somebody gave, as messages call them.
+    /// The `--initial-…` settings that were set, named by their sources.
     var initialSettings: [String] = []
-    /// Set if only name resolution can tell whether the settings agree on this member's peer URLs.
+    /// Set if only name resolution can determine whether the settings agree on this member's peer
+    /// URLs.
     var peerURLCheck: PeerURLCheck?
 
     var peerTimeouts: PeerTimeouts {
         PeerTimeouts(election: .microseconds(Int64(replica.raft.electionTimeoutMicroseconds)))
     }
 
-    /// An initial member's id: the first 8 bytes of a SHA-1 over its sorted peer URLs and the
-    /// cluster's token, never zero.
+    /// Returns an initial member's ID: the first 8 bytes of a SHA-1 over its sorted peer URLs and
+    /// the cluster token. It is never zero.
     static func memberID(urls: [String], token: String) -> UInt64 {
         firstEightBytes(of: urls.sorted().joined() + token)
     }
@@ -70,7 +70,7 @@ struct ServerConfiguration: Sendable {
         return value == 0 ? 1 : value
     }
 
-    /// The members that the flags name.
+    /// The membership that `--initial-cluster` describes.
     var initialMembership: MembershipRecord {
         MembershipRecord(
             members: initialCluster.map { member in
@@ -80,23 +80,24 @@ struct ServerConfiguration: Sendable {
             }, removedIDs: [])
     }
 
-    /// The cluster's id: a hash of its sorted initial member ids, computed once, at bootstrap.
+    /// The cluster ID: a hash of the sorted initial member IDs, which is stored at bootstrap.
     var initialClusterID: UInt64 {
         let ids = initialMembership.members.map { String($0.id, radix: 16) }
         return Self.firstEightBytes(of: ids.joined(separator: ","))
     }
 
-    /// This member's id in a new cluster.
+    /// This member's ID in a new cluster.
     var initialMemberID: UInt64? {
         initialCluster.first { $0.name == name }
             .map { Self.memberID(urls: $0.urls, token: clusterToken) }
     }
 
-    /// Stops a start with another member's settings, before it tells the cluster about them: the
-    /// directories of two members changed places, say.
+    /// Rejects a startup with another member's settings, before they are announced to the cluster.
+    /// This happens, for example, if two members' data directories were swapped.
     func checkName(against members: [ClusterMember], of id: MemberID) throws(StartupError) {
         guard let own = members.first(where: { $0.id == id }), own.name != name else { return }
-        // One that never said its name may have the same as another: both were started without any.
+        // A member that never announced its name may share one with another member, if both were
+        // started without a name.
         let other = members.first { member in
             member.id != id
                 && (member.id == initialMemberID || !own.name.isEmpty && member.name == name)

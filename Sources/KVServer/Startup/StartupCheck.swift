@@ -8,10 +8,10 @@ import Replica
 import SecureTransport
 import SocketTransport
 
-/// `kvserver check`: what a start with these settings would do, and what would keep it from it. It
-/// changes nothing, listens nowhere and connects to nobody; names are looked up.
+/// Implements `kvserver check`, which reports what a startup with these settings would do and what
+/// would prevent it. It resolves host names, but does not modify anything, listen or connect.
 struct StartupCheck {
-    /// What the log's first segments take, with room for the next ones.
+    /// The disk space for the log's first segments, plus a margin for the next ones.
     private static let leastFreeBytes: UInt64 = 96 << 20
 
     private let configuration: ServerConfiguration
@@ -42,16 +42,20 @@ struct StartupCheck {
         checkListenAddresses()
         if content != .member { checkPeerURLs() }
         if !settings.overruled.isEmpty {
-            add("ignored", settings.overruled.joined(separator: ", ") + ": the file alone counts")
+            add("ignored", settings.overruled.joined(separator: ", ") + ": overridden by the file")
         }
-        for name in settings.unknownVariables { add("ignored", "\(name): no flag belongs to it") }
+        for name in settings.unknownVariables { add("ignored", "\(name): matches no flag") }
         for note in settings.notes + configuration.notes { add("note", note) }
     }
 
-    /// For people: a line for each finding, and the verdict.
+    /// The output: one line for each finding, then the result.
     var report: String {
         var all = lines + problems.map { ("problem", $0) }
-        all.append(("result", problems.isEmpty ? "it can start" : "it can't start like this"))
+        all.append(
+            (
+                "result",
+                problems.isEmpty ? "it can start" : "it cannot start; fix the problems above"
+            ))
         return all.map { title, text in
             title + String(repeating: " ", count: max(1, 10 - title.count)) + text
         }.joined(separator: "\n")
@@ -66,20 +70,21 @@ struct StartupCheck {
         if RestoreYield.pending(in: configuration.dataDirectory) != nil {
             add("member", "\(name), joins the cluster that another member restored")
         } else if content == .member {
-            add("member", "\(name), goes on with its data")
+            add("member", "\(name), restarts with its existing data")
         } else if !configuration.isNewCluster {
             add("member", "\(name), joins the cluster of \(others.joined(separator: ", "))")
             if others.isEmpty { problems.append("\(ClusterJoin.noOtherMember)") }
         } else if others.isEmpty {
-            add("member", "\(name), makes a cluster of its own")
+            add("member", "\(name), bootstraps a single-member cluster")
         } else {
             let condition =
                 configuration.waitsForMembers
-                ? "as soon as \(others.count == 1 ? "it has" : "all have") answered"
-                : "without waiting for answers"
+                ? "once \(others.count == 1 ? "it has" : "all have") responded"
+                : "without waiting for responses"
             add(
                 "member",
-                "\(name), makes a cluster with \(others.joined(separator: ", ")), \(condition)")
+                "\(name), bootstraps a cluster with \(others.joined(separator: ", ")), \(condition)"
+            )
         }
     }
 
@@ -94,7 +99,7 @@ struct StartupCheck {
                 let names = certificate.names.isEmpty ? "no host" : certificate.names.text
                 add(
                     "TLS",
-                    "\(others) are shown \(certificate.title) for \(names), until "
+                    "\(others) are shown \(certificate.title) for \(names), valid until "
                         + CalendarTime(seconds: certificate.notAfter).text)
                 if let objection = material.ownObjection { problems.append("\(objection)") }
             } catch {
@@ -106,49 +111,50 @@ struct StartupCheck {
     private mutating func describeHistory() {
         switch configuration.autoCompaction {
         case .periodic(let microseconds):
-            add("history", "kept for \(Self.time(microseconds / 1_000_000))")
-        case .revisions(let count): add("history", "kept for \(count) revisions")
-        case nil: add("history", "kept while there is space")
+            add("history", "retained for \(Self.time(microseconds / 1_000_000))")
+        case .revisions(let count): add("history", "retained for \(count) revisions")
+        case nil: add("history", "retained while space allows")
         }
     }
 
-    /// In the largest unit that divides it.
+    /// Formats a duration in the largest unit that divides it.
     private static func time(_ seconds: UInt64) -> String {
         if seconds == 0 { return "less than a second" }
         if seconds % 3_600 == 0 { return "\(seconds / 3_600) h" }
         return seconds % 60 == 0 ? "\(seconds / 60) min" : "\(seconds) s"
     }
 
-    // MARK: - The directory
+    // MARK: - Data directory
 
     private mutating func inspectDirectory(_ content: DirectoryContent) {
         let path = configuration.dataDirectory
         let place = content == .missing ? Self.parent(of: path) : path
         if access(place, content == .missing ? W_OK | X_OK : R_OK | W_OK | X_OK) != 0 {
             problems.append(
-                "\(place) can't be written: \(String(cString: strerror(errno))); check --data-dir and "
-                    + "who runs this")
+                "cannot write to \(place): \(String(cString: strerror(errno))); check --data-dir "
+                    + "and the user that runs kvserver")
             return
         }
         let free = Self.freeBytes(place)
         let room = free.map { ", \($0 >> 20) MiB free" } ?? ""
         guard content == .missing || checkFiles(in: path) else { return add("data", path + room) }
         switch content {
-        case .missing: add("data", "\(path) will be made\(room)")
+        case .missing: add("data", "\(path) will be created\(room)")
         case .unused(let count):
-            let state: String = count == 0 ? "is empty" : "has no member's data, but \(count) files"
+            let state: String = count == 0 ? "is empty" : "has \(count) files, but no member data"
             add("data", "\(path) \(state)\(room)")
-            // A member that waits for its peers has only locked the directory.
+            // A member that is waiting for its peers has locked the directory but not initialized
+            // it.
             do { _ = try DirectoryLock(reading: path) } catch { isRunning = true }
-        case .etcd: preconditionFailure("refused with the settings")
+        case .etcd: preconditionFailure("the configuration rejects an etcd directory")
         case .member: inspectMember(path, room)
         }
         if content != .member, let free, free < Self.leastFreeBytes {
-            problems.append("a new member needs \(Self.leastFreeBytes >> 20) MiB; free some space")
+            problems.append("a new member needs \(Self.leastFreeBytes >> 20) MiB; free disk space")
         }
     }
 
-    /// Whether this user can open the member's files as a start does.
+    /// Returns whether the current user can open the member's files as a startup would.
     private mutating func checkFiles(in path: String) -> Bool {
         var disk = UntouchedDisk(directory: path)
         var directory = stat()
@@ -157,7 +163,7 @@ struct StartupCheck {
             return false
         }
         let names: [String] = (try? disk.list()) ?? []
-        // Other files in a directory without a member are never opened.
+        // Without a member's data, a startup opens only the lock and the apply record.
         let isMember: Bool = DirectoryContent(path) == .member
         var foreign: String?
         for name in names.sorted() where isMember || ["lock", "applying"].contains(name) {
@@ -167,7 +173,7 @@ struct StartupCheck {
             if access(file, R_OK | W_OK) != 0, errno != ENOENT {
                 problems.append(
                     """
-                    \(file) can't be opened: \(String(cString: strerror(errno))); run this as the \
+                    cannot open \(file): \(String(cString: strerror(errno))); run this as the \
                     server's user, and give that user the files with chown -R
                     """)
                 return false
@@ -190,8 +196,8 @@ struct StartupCheck {
             withExtendedLifetime(lock) {}
         } catch {
             isRunning = true
-            // Its member writes at this moment, which would look like damage.
-            add("data", "\(error.cause); it wasn't read\(room)")
+            // A running member is writing to the directory, which would look like corruption.
+            add("data", "\(error.cause); it was not checked\(room)")
         }
     }
 
@@ -207,7 +213,7 @@ struct StartupCheck {
             _ = try FencingPlan.load(from: &disk, identity: identity, restore: restore)
             add(
                 "data",
-                "\(path) is whole: member \(String(identity.memberID, radix: 16)) of cluster "
+                "\(path) is intact: member \(String(identity.memberID, radix: 16)) of cluster "
                     + "\(String(identity.clusterID, radix: 16)), \(recovered.entryCount) entries in its "
                     + "log\(room)")
             checkReplay(of: recovered, in: path)
@@ -217,7 +223,7 @@ struct StartupCheck {
         }
     }
 
-    /// What stops a member after it has opened its directory.
+    /// Checks for problems that would stop a member after it has opened its directory.
     private mutating func checkReplay(of recovered: RecoveredReplica, in path: String) {
         if let entry = Self.hopelessEntry(in: path) {
             return problems.append(
@@ -234,7 +240,8 @@ struct StartupCheck {
         }
     }
 
-    /// Opening the record updates it, so this opens a copy.
+    /// Returns the entry that keeps crashing the member, if any. It opens a copy of the apply
+    /// record, because opening the record updates it.
     private static func hopelessEntry(in path: String) -> UInt64? {
         guard let record = try? FileBytes.read(path + "/applying", maxBytes: 1 << 12) else {
             return nil
@@ -263,14 +270,15 @@ struct StartupCheck {
         return UInt64(numbers.f_bavail) * UInt64(numbers.f_frsize)
     }
 
-    // MARK: - Names
+    // MARK: - Addresses and host names
 
     private var listenEndpoints: [Endpoint] {
         configuration.listenClients + configuration.listenClientHTTP + configuration.listenPeers
             + configuration.listenMonitoring
     }
 
-    /// Chooses addresses as a start does, and tries them unless the member itself is running.
+    /// Resolves the listen addresses as a startup would, and tries to bind them unless the member
+    /// is running.
     private mutating func checkListenAddresses() {
         var bound: [(endpoint: Endpoint, address: SocketAddress)] = []
         for endpoint in listenEndpoints {
@@ -286,7 +294,7 @@ struct StartupCheck {
                 bound += addresses.map { (endpoint, $0) }
                 if !isRunning, let reason = addresses.lazy.compactMap(Self.bindFailure).first {
                     problems.append(
-                        "can't listen on \(endpoint): \(reason); stop what uses the port, or change it"
+                        "cannot listen on \(endpoint): \(reason); free the port or choose another"
                     )
                 }
             } catch is ConnectError {
@@ -299,7 +307,8 @@ struct StartupCheck {
         }
     }
 
-    /// Binding without listening does not keep a server from binding the same port meanwhile.
+    /// Tries to bind an address, and returns the error. The socket does not listen, so a server can
+    /// still bind the same port meanwhile.
     private static func bindFailure(_ address: SocketAddress) -> String? {
         let descriptor = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return nil }
@@ -334,7 +343,7 @@ struct StartupCheck {
             if let result { freeaddrinfo(result) }
             if code != 0 {
                 problems.append(
-                    "the name \(host) isn't known: \(String(cString: gai_strerror(code))); check DNS or "
+                    "cannot resolve \(host): \(String(cString: gai_strerror(code))); check DNS or "
                         + "/etc/hosts")
             }
         }

@@ -1,7 +1,7 @@
 import DurableLog
 import Replica
 
-/// Why the program doesn't start: what is wrong and what to do about it.
+/// A fatal startup error, with its cause and remedy.
 struct StartupError: Error, CustomStringConvertible {
     var cause: String
     var remedy: String
@@ -12,14 +12,14 @@ struct StartupError: Error, CustomStringConvertible {
         self.remedy = remedy
     }
 
-    /// Something is wrong with a setting.
+    /// Returns the error for an invalid setting.
     static func settings(_ cause: String, remedy: String) -> StartupError {
         var error = StartupError(cause, remedy: remedy)
         error.exitStatus = .wrongSettings
         return error
     }
 
-    /// The data directory is damaged, or somebody else's.
+    /// Returns the error for a data directory that is corrupt or belongs to another member.
     static func directory(_ cause: String, remedy: String) -> StartupError {
         var error = StartupError(cause, remedy: remedy)
         error.exitStatus = .unusableDirectory
@@ -29,19 +29,19 @@ struct StartupError: Error, CustomStringConvertible {
     var description: String { "\(cause); \(remedy)" }
 }
 
-/// What the process ends with. Whoever restarts it should leave it alone after the last two: only a
-/// person can change what is wrong.
+/// The process's exit status. A supervisor should not restart it after the last two, which only an
+/// operator can fix.
 enum ExitStatus: Int32 {
     /// After SIGTERM or SIGINT, or when the member was removed from the cluster.
     case done = 0
-    /// It can't start or go on; a restart may help.
+    /// The member failed to start or to keep running. A restart may help.
     case failed = 1
     /// `EX_USAGE` of sysexits.h.
     case wrongSettings = 64
     /// `EX_DATAERR` of sysexits.h.
     case unusableDirectory = 65
 
-    /// After this, a running member stops.
+    /// Creates the exit status for a failure that stops a running member.
     init(_ failure: ReplicaFailure) {
         self =
             switch failure {

@@ -6,10 +6,10 @@ import NIOHTTP1
 import ServiceProcess
 import SocketTransport
 
-/// Answers health probes until the node serves: alive, and not ready.
+/// Serves health probes during startup, reporting the member as alive but not ready.
 ///
-/// The metrics URLs answer from the start. The client URLs only answer once the member has to wait,
-/// so that in an ordinary start an open client port still means that requests are served.
+/// The metrics URLs respond from the beginning. The client URLs respond only once the member has to
+/// wait, so that in an ordinary startup an open client port still means that requests are served.
 ///
 /// `@unchecked Sendable`: its state is used on its loop only.
 final class StartupProbes: @unchecked Sendable {
@@ -47,7 +47,8 @@ final class StartupProbes: @unchecked Sendable {
         }
     }
 
-    /// To be called on the loop, right before the node listens on the same ports.
+    /// Stops serving probes. Call it on the loop, immediately before the node listens on the same
+    /// ports.
     func close() {
         isClosed = true
         for listener in listeners { listener.close() }
@@ -70,7 +71,7 @@ final class StartupProbes: @unchecked Sendable {
                         }))
             }
         } catch {
-            // The start fails with the remedy when the node binds the same address.
+            // The startup fails later with a remedy, when the node binds the same address.
             logger.debug("health probes are not served during startup: \(error)")
         }
     }
@@ -112,7 +113,7 @@ final class StartupProbes: @unchecked Sendable {
             switch request.path {
             case "/livez", "/livez/serializable_read": return (true, text, "ok\n")
             case "/health", "/actuator/health":
-                // The liveness probe of installers that predate /livez.
+                // Installers that predate /livez use this as their liveness probe.
                 let isOK = request["serializable"] == "true"
                 let body = JSON.object([
                     ("health", .string("\(isOK)")), ("reason", .string(isOK ? "" : reason)),

@@ -1,9 +1,9 @@
 import Release
 
-/// What this program calls itself.
+/// The versions that this program reports.
 enum Version {
-    /// Martlet's own version.
+    /// Martlet's release.
     static let martlet = Release.version
-    /// The version of the etcd API it serves; clients decide by it what they may use.
+    /// The version of the etcd API that is served. Clients use it to detect features.
     static let etcdAPI = "3.6.0"
 }

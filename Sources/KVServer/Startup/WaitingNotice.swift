@@ -2,7 +2,7 @@ import Logging
 import NIOCore
 import ServiceProcess
 
-/// Says what a member waits for, when that has been so for a moment, and then now and then.
+/// Logs what a starting member is waiting for, first after a second and then once a minute.
 struct WaitingNotice {
     private static let firstDelay = TimeAmount.seconds(1)
     private static let repetition = TimeAmount.seconds(60)
@@ -27,8 +27,8 @@ struct WaitingNotice {
         guard now >= due else { return }
         due = now + Self.repetition
         logger.log(level: level, "\(text)")
-        // Otherwise systemd would take it for a start that hangs, and whoever starts one machine after the
-        // other would never get to the next.
+        // Report readiness. Otherwise systemd would time out the startup, and an operator who
+        // starts the machines one by one would never reach the next.
         ServiceManager.notify("READY=1", "STATUS=\(text)")
     }
 }

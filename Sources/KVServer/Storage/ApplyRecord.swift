@@ -1,44 +1,45 @@
 import DataDirectory
 import Glibc
 
-/// Remembers across crashes which entry was being applied.
+/// Records which entry is being applied, so that a crash loop can be detected.
 ///
-/// An entry that stops a member would stop it again at every restart. The record is a page shared
-/// with a file: a store to it costs no system call and survives the process, though not a loss of
-/// power, which it needn't: it only has to tell a member that stops at the same entry twice.
+/// An entry that crashes a member would crash it again at every restart. The record is a
+/// memory-mapped file, so a store costs no system call and survives a process crash. It does not
+/// survive a power loss, and need not: it only has to detect two crashes at the same entry.
 ///
-/// `@unchecked Sendable`: written by the replica's event loop alone once the member runs, and read
-/// by the main thread before that. Any thread may set `Slot.isOrderly`, which only the next run reads.
+/// `@unchecked Sendable`: the main thread reads it during startup, and afterwards only the
+/// replica's event loop writes it. Any thread may set `Slot.isOrderly`, which only the next run
+/// reads.
 final class ApplyRecord: @unchecked Sendable {
     private enum Slot {
         /// The entry being applied; zero between entries.
         static let current = 0
-        /// The entry at which the member stopped last.
+        /// The entry at which the member last crashed.
         static let stopped = 1
-        /// How often in a row it stopped there.
+        /// The number of consecutive crashes at that entry.
         static let count = 2
-        /// Nonzero if the run ended for a reason other than its entry.
+        /// Nonzero if the run ended for a reason other than the current entry.
         static let isOrderly = 3
     }
     private static let byteCount = 32
-    /// Stops at one entry after which the member no longer tries.
+    /// The number of crashes at one entry after which the member stops trying.
     static let patience: UInt64 = 2
 
     private let slots: UnsafeMutablePointer<UInt64>
 
-    /// Opens the record of a data directory and notes how the last run ended.
+    /// Opens the record of a data directory, and updates it with how the last run ended.
     init(directory: String) throws(StartupError) {
         let path = directory + "/applying"
         let descriptor = uninterrupted { open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         let hasRoom = descriptor >= 0 && Self.takeRoom(descriptor)
         guard hasRoom || errno == ENOSPC || errno == EDQUOT else {
             throw StartupError(
-                "\(path) can't be opened: \(String(cString: strerror(errno)))",
+                "cannot open \(path): \(String(cString: strerror(errno)))",
                 remedy: "check that --data-dir is writable")
         }
         defer { if descriptor >= 0 { close(descriptor) } }
-        // On a full disk the record is this process's alone: a member that serves reads is worth more
-        // than a note of where it stopped.
+        // On a full disk, keep the record only in memory. Serving reads matters more than detecting
+        // a crash loop.
         let flags = hasRoom ? MAP_SHARED : MAP_PRIVATE | MAP_ANONYMOUS
         guard
             let page = mmap(
@@ -46,16 +47,16 @@ final class ApplyRecord: @unchecked Sendable {
             page != MAP_FAILED
         else {
             throw StartupError(
-                "\(path) can't be mapped: \(String(cString: strerror(errno)))",
+                "cannot map \(path): \(String(cString: strerror(errno)))",
                 remedy: "check the file system of --data-dir")
         }
-        // The mapping has room for the four numbers and lives as long as the process.
+        // The mapping holds the four slots and lives as long as the process.
         slots = page.bindMemory(to: UInt64.self, capacity: 4)
         noteLastRun()
     }
 
-    /// Writes the record's bytes as they are, zeroes where there are none. A store to a page for which the
-    /// disk has no room would end the process.
+    /// Allocates the record's disk space by rewriting its bytes, padded with zeros. A store to a
+    /// mapped page without disk space would kill the process.
     private static func takeRoom(_ descriptor: Int32) -> Bool {
         var bytes = [UInt8](repeating: 0, count: byteCount)
         while true {
@@ -75,18 +76,18 @@ final class ApplyRecord: @unchecked Sendable {
         slots[Slot.stopped] = current
     }
 
-    /// The entry that stopped this member too often, if there is one.
+    /// The entry that has crashed this member too often, if any.
     var hopelessEntry: UInt64? {
         slots[Slot.count] >= Self.patience ? slots[Slot.stopped] : nil
     }
 
-    /// The process is about to end, on request or for a reason that no entry is to blame for. A large
-    /// entry may be in progress until then, and SIGKILL may follow if it takes too long.
+    /// Records that the process is about to exit for a reason other than an entry. A large entry
+    /// may still be in progress, and SIGKILL may follow if it takes too long.
     func noteOrderlyStop() { slots[Slot.isOrderly] = 1 }
 
-    /// The entry is about to be applied.
+    /// Records that the entry is about to be applied.
     func begin(_ index: UInt64) { slots[Slot.current] = index }
 
-    /// It was applied.
+    /// Records that the current entry has been applied.
     func end() { slots[Slot.current] = 0 }
 }

@@ -1,15 +1,15 @@
 import DataDirectory
 
-/// A thread that carries out disk work. It knows nothing about logs or snapshots.
+/// A worker thread for disk operations, which it runs without interpreting them.
 typealias DiskThread = WorkThread<PosixDisk>
 
 extension WorkThread where State == PosixDisk {
-    /// A thread for the files of a directory.
+    /// Creates a thread for the files of a directory.
     ///
     /// - Parameters:
-    ///   - isBulk: whether it writes so much that others would suffer: it stands back behind threads
-    ///     that clients wait for, and rests after each sync.
-    ///   - writesDirectly: see `PosixDisk`.
+    ///   - isBulk: Whether the thread writes enough to slow down other work. It then runs at low
+    ///     priority and pauses after each sync.
+    ///   - writesDirectly: See `PosixDisk`.
     convenience init(directory: String, isBulk: Bool = false, writesDirectly: Bool = false) {
         self.init(
             niceness: isBulk ? Node.bulkNiceness : 0,

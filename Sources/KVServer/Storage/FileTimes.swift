@@ -2,16 +2,18 @@ import Glibc
 import NIOCore
 import SocketTransport
 
-/// Notes the time with a file before something is written to it.
+/// Updates a file's modification time before a write, so that the write does not block on it.
 ///
-/// The first write in a tick of the coarse clock does that by itself, and some file systems wait for
-/// their journal then, whatever they were asked. So a thread does it, ahead of the write if it can.
+/// The first write in each tick of the coarse clock updates the time implicitly, and some file
+/// systems then wait for their journal even for a non-blocking write. A thread therefore updates
+/// the time, ahead of the write if possible.
 ///
-/// `@unchecked Sendable`: used on its loop only; the thread's work holds it to come back there.
+/// `@unchecked Sendable`: used on its loop only. The thread retains it only to hop back to the
+/// loop.
 final class FileTimes: @unchecked Sendable {
     private let loop: SocketLoop
     private let thread: DiskThread
-    /// The tick in which the time was noted last.
+    /// The tick in which the modification time was last updated.
     private var notedTick: Int64?
     private var isNoting = false
 
@@ -20,13 +22,13 @@ final class FileTimes: @unchecked Sendable {
         self.thread = thread
     }
 
-    /// Whether a write now finds the time noted.
+    /// Whether the modification time is current, so that a write need not update it.
     var isNoted: Bool { notedTick == Self.tick() }
 
-    /// A write to the file noted it.
+    /// Records that a write has updated the modification time in this tick.
     func noteWrite(at tick: Int64) { notedTick = tick }
 
-    /// Has the time noted with an open file, if that isn't under way.
+    /// Updates an open file's modification time on the thread, unless an update is in progress.
     func note(_ descriptor: Int32, then done: @escaping () -> Void) {
         guard !isNoting else { return }
         isNoting = true
@@ -47,11 +49,12 @@ final class FileTimes: @unchecked Sendable {
         }
     }
 
-    // `UTIME_OMIT` and `UTIME_NOW`, which Swift doesn't see.
+    // `UTIME_OMIT` and `UTIME_NOW`, which Swift does not import.
     private static let leaveAsItIs = (1 << 30) - 2
     private static let setToNow = (1 << 30) - 1
 
-    /// The time as the kernel notes it with files, in nanoseconds: it stands still for milliseconds.
+    /// Returns the coarse clock that the kernel uses for file times, in nanoseconds. It advances
+    /// only every few milliseconds.
     static func tick() -> Int64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME_COARSE, &time)

@@ -3,23 +3,23 @@ import DataDirectory
 import Glibc
 import SocketTransport
 
-/// Writes that no thread waits for: the kernel takes the bytes past its cache and signals the loop when
-/// they are on the platters. One is under way at a time.
+/// Performs asynchronous direct writes, one at a time. The kernel bypasses its page cache and
+/// signals the loop when the bytes are durable, so no thread has to wait.
 ///
-/// Its memory is never given back: a process that ends leaves the last write to the kernel.
+/// The buffer is not freed at shutdown, because the kernel may still be completing the last write.
 final class KernelWriter {
-    /// Why there are no such writes here.
+    /// The reason why asynchronous writes are unavailable.
     struct Unavailable: Error {
         var reason: String
     }
 
-    /// How a write ended.
+    /// The result of a write.
     enum Outcome {
         case written(Int)
-        /// It couldn't be begun without waiting, or a signal came in between: nothing failed, and the same
-        /// bytes may be written to their place once more.
+        /// The write would have blocked, or a signal interrupted it. Nothing failed, and the same
+        /// write can be retried.
         case interrupted
-        /// The file system or the device can't do it.
+        /// The file system or the device does not support such writes.
         case unsupported(String)
         case failed(Int32)
     }
@@ -27,12 +27,12 @@ final class KernelWriter {
     private let context: UInt
     private let descriptor: Int32
     private let signal: EventSignal
-    /// What the kernel writes from, left alone while a write is under way.
+    /// The aligned source buffer, which must not change while a write is in progress.
     private var buffer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
 
-    /// To be called on the loop.
+    /// Creates the writer. Call it on the loop.
     ///
-    /// - Parameter ended: is told on the loop that `take` has something to say.
+    /// - Parameter ended: Called on the loop when `take` has a result.
     init(loop: SocketLoop, ended: @escaping () -> Void) throws(Unavailable) {
         var context: UInt = 0
         var descriptor: Int32 = -1
@@ -41,7 +41,7 @@ final class KernelWriter {
         do {
             signal = try EventSignal(descriptor: descriptor, loop: loop, raised: ended)
         } catch {
-            // The context stays: without a write there is nothing to take back from the kernel.
+            // The context is not destroyed, which is harmless because no write is in progress.
             Glibc.close(descriptor)
             throw Unavailable(reason: "\(error)")
         }
@@ -49,7 +49,8 @@ final class KernelWriter {
         self.descriptor = descriptor
     }
 
-    /// Begins a write to whole sectors of a file that is open for direct writes; nil if it has begun.
+    /// Starts writing whole sectors to a file opened for direct I/O. Returns nil if the write has
+    /// started, or else the reason why not.
     func begin(_ bytes: [UInt8], at offset: Int, of file: Int32) -> Outcome? {
         if buffer.count < bytes.count {
             buffer.deallocate()
@@ -66,7 +67,7 @@ final class KernelWriter {
         }
     }
 
-    /// What became of the write; nil while it is under way.
+    /// Returns the result of the write, or nil while it is in progress.
     func take() -> Outcome? {
         var result: Int64 = 0
         guard martlet_asyncio_take(context, &result) == 1 else { return nil }
@@ -79,6 +80,6 @@ final class KernelWriter {
         }
     }
 
-    /// Says no more.
+    /// Stops the completion callbacks.
     func close() { signal.close() }
 }

@@ -5,18 +5,20 @@ import Logging
 import NIOCore
 import SocketTransport
 
-/// Carries out what the log wants written, one operation at a time, on behalf of an event loop.
+/// Executes the log's disk operations for an event loop, one at a time.
 ///
-/// A batch is handed to the kernel (`KernelWriter`): no thread is woken to wait for it. With three
-/// members on one disk a batch of 16 KiB took 285 µs and 85 µs of CPU by a thread, 205 and 55 this way.
+/// Batches are submitted to the kernel (`KernelWriter`), so no thread has to wake up and wait. With
+/// three members on one disk, a 16 KiB batch took 205 µs and 55 µs of CPU this way, against 285 µs
+/// and 85 µs on a thread.
 ///
-/// The loop must not wait for the disk, so a thread gets what the kernel can't begin at once, and
-/// everything where it can't write that way at all. It also notes the time with the file (`FileTimes`),
-/// while a batch is under way already for the next one.
+/// The loop must not wait for the disk, so a thread takes the writes that the kernel cannot start
+/// immediately, and all writes where asynchronous I/O is unavailable. The thread also updates the
+/// file's modification time (`FileTimes`) for the next batch while the current one is in progress.
 ///
-/// `@unchecked Sendable`: used on its loop only; the thread's work holds it to come back there.
+/// `@unchecked Sendable`: used on its loop only. The thread retains it only to hop back to the
+/// loop.
 final class LogWriter: @unchecked Sendable {
-    /// Larger batches go to the thread: handing them over is the least of what they cost.
+    /// Larger batches go to the thread, because the handoff is a negligible part of their cost.
     private static let maxBatchBytes = 1 << 20
 
     private let directory: String
@@ -24,21 +26,21 @@ final class LogWriter: @unchecked Sendable {
     private let logger: Logger
     private let thread: DiskThread
     private let times: FileTimes
-    /// Is told of each operation's end, on the loop.
+    /// Called on the loop when an operation completes.
     var completed: ((DiskCompletion) -> Void)?
-    /// How quick the disk is.
+    /// The disk's recent sync latencies.
     private(set) var syncTimes = SyncTimes()
 
-    /// Nil until it is set up, and where it can't be.
+    /// Nil if asynchronous writes are unavailable.
     private var kernel: KernelWriter?
-    /// The segment that is written to.
+    /// The segment that is currently written.
     private var segment: (file: String, descriptor: Int32)?
-    /// What begins when the time is noted.
+    /// The operation that starts once the modification time has been updated.
     private var waiting: DiskOperation?
-    /// What the kernel is writing.
+    /// The batch that the kernel is writing.
     private var pending: (operation: DiskOperation, file: String, byteCount: Int)?
 
-    /// To be called on the loop.
+    /// Creates the writer. Call it on the loop.
     init(directory: String, loop: SocketLoop, logger: Logger) {
         self.directory = directory
         self.loop = loop
@@ -53,13 +55,15 @@ final class LogWriter: @unchecked Sendable {
     }
 
     private func sayUnavailable(_ reason: String) {
-        logger.info("a thread writes the log", metadata: ["reason": "\(reason)"])
+        logger.info(
+            "asynchronous I/O is unavailable; a thread writes the log",
+            metadata: ["reason": "\(reason)"])
     }
 
-    /// Begins an operation. The log has one under way at most.
+    /// Starts an operation. At most one may be in progress.
     func perform(_ operation: DiskOperation) {
         precondition(
-            pending == nil && waiting == nil, "the log has one batch under way at most")
+            pending == nil && waiting == nil, "the log must have at most one batch in progress")
         syncTimes.begin(operation)
         if !isForKernel(operation) {
             performOnThread(operation)
@@ -79,9 +83,9 @@ final class LogWriter: @unchecked Sendable {
         return bytes.count <= Self.maxBatchBytes
     }
 
-    // MARK: - By the kernel
+    // MARK: - Asynchronous writes
 
-    /// Hands a batch to the kernel, or to the thread if that can't begin it.
+    /// Submits a batch to the kernel, or to the thread if the kernel cannot start it.
     private func begin(_ operation: DiskOperation) {
         guard let kernel, let segment,
             case .write(_, let offset, let bytes)? = operation.steps.first
@@ -104,7 +108,7 @@ final class LogWriter: @unchecked Sendable {
             giveUp(reason)
             performOnThread(batch.operation)
         case .failed(let code):
-            // Never tried again: the kernel may have dropped the bytes.
+            // Never retry a failed write, because the kernel may have dropped the bytes.
             let path = directory + "/" + batch.file
             finish(batch.operation, .failure(DiskError(call: "write", path: path, code: code)))
         }
@@ -132,10 +136,10 @@ final class LogWriter: @unchecked Sendable {
         thread.submit { _ in Glibc.close(descriptor) }
     }
 
-    // MARK: - The file's time
+    // MARK: - Modification time
 
-    /// To be called at the end of each turn: with a batch under way, what the next one needs noted
-    /// costs it no time.
+    /// Updates the modification time while a batch is in progress, so that the next batch need not
+    /// wait for it. Call it at the end of each turn.
     func noteTimeAhead() {
         if pending != nil, !times.isNoted { noteTime() }
     }
@@ -149,9 +153,9 @@ final class LogWriter: @unchecked Sendable {
         }
     }
 
-    // MARK: - By the thread
+    // MARK: - Writes on the thread
 
-    /// The thread writes, and opens the segment for the batches that follow.
+    /// Runs the operation on the thread, which also opens a new segment for the following batches.
     private func performOnThread(_ operation: DiskOperation) {
         var opening: String?
         if kernel != nil, case .write(let file, _, _)? = operation.steps.first,
@@ -162,13 +166,14 @@ final class LogWriter: @unchecked Sendable {
         let former = opening == nil ? nil : segment?.descriptor
         if opening != nil { segment = nil }
         thread.submit { [self, opening, former] disk in
-            // Here: to close the last descriptor of a removed file may take long.
+            // Close it on this thread, because closing the last descriptor of a removed file can be
+            // slow.
             if let former { Glibc.close(former) }
             let tick = FileTimes.tick()
             let completion = operation.perform(on: &disk)
             let opened = opening.flatMap { file in disk.duplicate(file).map { (file, $0) } }
-            // What a start read of it is in the cache, and the kernel would have to let go of that
-            // before each batch, which it doesn't begin then.
+            // Drop the pages that the startup read. The kernel would otherwise have to invalidate
+            // them before each batch, and could not start it without blocking.
             if let opened { posix_fadvise(opened.1, 0, 0, POSIX_FADV_DONTNEED) }
             loop.execute { [self] in
                 times.noteWrite(at: tick)
@@ -182,7 +187,8 @@ final class LogWriter: @unchecked Sendable {
         }
     }
 
-    /// Lets the thread end when it has done what it was given. The process ends when the kernel has.
+    /// Stops the thread after its queued work. The process exits once the kernel has finished its
+    /// write.
     func close() {
         if let operation = waiting {
             waiting = nil

@@ -1,30 +1,30 @@
 import DurableLog
 import NIOCore
 
-/// How long the log's last writes took until they were on the disk: two looks at the clock and a store for
-/// each batch, and a ring of fixed size.
+/// Records the sync latency of the log's recent batches in a fixed-size ring. Each batch costs two
+/// clock reads and one store.
 struct SyncTimes {
-    /// Batches that are remembered.
+    /// The number of batches in the ring.
     private static let capacity = 128
-    /// What is older says nothing of the disk as it is.
+    /// Older samples are ignored, because they do not reflect the disk's current state.
     private static let span = TimeAmount.seconds(30)
 
     private var ring: [(end: NIODeadline, took: TimeAmount)] = []
     private var next = 0
-    /// When the batch under way was begun.
+    /// The start time of the batch in progress.
     private var beginning: NIODeadline?
 
-    /// All of them since the start, in seconds.
+    /// All latencies since the member started, in seconds.
     private(set) var histogram = Histogram(from: 0.001, doubled: 13)
 
     init() { ring.reserveCapacity(Self.capacity) }
 
-    /// An operation begins. Only one that ends with a sync says how the disk is.
+    /// Records the start of an operation. Only operations that end with a sync are measured.
     mutating func begin(_ operation: DiskOperation, at now: NIODeadline = .now()) {
         if case .sync? = operation.steps.last { beginning = now } else { beginning = nil }
     }
 
-    /// The operation under way ended.
+    /// Records the end of the operation in progress.
     mutating func end(at now: NIODeadline = .now()) {
         guard let beginning else { return }
         self.beginning = nil
@@ -34,8 +34,9 @@ struct SyncTimes {
         next = (next + 1) % Self.capacity
     }
 
-    /// Nine of ten took no longer; nil if there was nothing to write lately. A batch that takes longer than
-    /// that right now counts: a disk that hangs ends none.
+    /// Returns the 90th percentile of the recent latencies, or nil if there were no recent writes.
+    /// A batch in progress that has already taken longer is reported instead, because a hung disk
+    /// completes none.
     func microseconds(now: NIODeadline = .now()) -> UInt64? {
         var recent = ring.filter { $0.end + Self.span >= now }.map(\.took)
         recent.sort()

@@ -5,10 +5,11 @@ import KVCore
 import NIOCore
 import Replica
 
-/// The calls of etcd's service `Auth`. The replica has the users; passwords and tokens are dealt with here,
-/// so that no password enters a log or a message between members.
+/// Serves etcd's `Auth` service. The replica stores the users, but passwords and tokens are handled
+/// here, so that no password enters the log or a peer message.
 final class AuthCalls {
-    /// How long an answer about somebody who isn't there takes, at least: as long as a wrong password.
+    /// The delay before a login for an unknown user fails, so that it takes as long as a wrong
+    /// password.
     private static let guessDelay = TimeAmount.milliseconds(60)
 
     private let replica: ReplicaLoop
@@ -42,7 +43,7 @@ final class AuthCalls {
             case .authRoleList: ask(.roles, message, by: principal, waiting)
             default:
                 guard let change = try AuthChange(method, fields) else {
-                    preconditionFailure("\(method.path) is no call about users")
+                    preconditionFailure("\(method.path) is not an Auth method")
                 }
                 make(change, by: principal, waiting)
             }
@@ -72,7 +73,7 @@ final class AuthCalls {
     ) throws(EtcdError) {
         let name = fields.first
         guard !name.isEmpty else { throw .userNameEmpty }
-        // The message in field 3 has one field, whether the user has no password.
+        // Field 3 holds the options, whose only field is `no_password`.
         let options = try NameFields.hasFlag(fields.third)
         guard !options else {
             return make(.addUser(name, passwordHash: nil), by: principal, waiting)
@@ -107,7 +108,7 @@ final class AuthCalls {
         return hash
     }
 
-    /// Hashes a new password for whoever may bring one, and has the change made.
+    /// Checks the client's permission, hashes a new password, and submits the change.
     private func hash(
         _ password: [UInt8], by principal: Principal?, _ waiting: WaitingCall,
         _ change: @escaping ([UInt8]) -> AuthChange
@@ -116,7 +117,7 @@ final class AuthCalls {
             throw EtcdError(
                 code: .invalidArgument,
                 message: """
-                    martlet: a password has \(Bcrypt.maximumBytes) bytes at most, and none of them is zero
+                    martlet: a password must have at most \(Bcrypt.maximumBytes) bytes and no NUL
                     """)
         }
         let allowed = AnswerCallback { [unowned self] result in
@@ -135,7 +136,7 @@ final class AuthCalls {
             .auth(.permission), [], by: principal, account: waiting.session.account, for: allowed)
     }
 
-    // MARK: - Logging in
+    // MARK: - Login
 
     private func logIn(_ name: [UInt8], _ password: [UInt8], _ waiting: WaitingCall) {
         waiting.session.account.chargeRequest(password.count)
@@ -145,7 +146,7 @@ final class AuthCalls {
             case .failure: waiting.answer(result)
             case .success(let bytes):
                 guard let record = PasswordRecord.decode(bytes) else {
-                    preconditionFailure("the replica answers with a record")
+                    preconditionFailure("the replica must respond with a password record")
                 }
                 logIn(name, password, record, waiting)
             }
@@ -156,7 +157,7 @@ final class AuthCalls {
     private func logIn(
         _ name: [UInt8], _ password: [UInt8], _ record: PasswordRecord, _ waiting: WaitingCall
     ) {
-        // Clients with a password configured take this answer and go on without a token.
+        // Clients configured with a password accept this error and continue without a token.
         guard record.isAuthEnabled else { return waiting.fail(.authNotEnabled) }
         guard let hash = record.hash else {
             let late = NIOLoopBound(waiting, eventLoop: replica.loop)
@@ -165,7 +166,8 @@ final class AuthCalls {
             }
             return
         }
-        // Others may be what somebody typed into the wrong field.
+        // Log only names of existing users. An unknown name may be a password typed into the wrong
+        // field.
         let waiting = waiting.showing(name)
         passwords.check(password, of: name, hash: hash, for: waiting) { [unowned self] isRight in
             guard isRight else { return waiting.fail(.authenticationFailed) }
@@ -178,7 +180,7 @@ final class AuthCalls {
             return waiting.fail(
                 EtcdError(
                     code: .unknown, message: "auth: token signing attempted with verify-only key"),
-                detail: "--auth-token names no priv-key")
+                detail: "--auth-token has no priv-key; add one to issue tokens")
         }
         var message = replica.status.header()
         WireWriter.appendString(2, token, to: &message)
@@ -187,7 +189,7 @@ final class AuthCalls {
 }
 
 extension AuthChange {
-    /// What a request asks for that brings no password; nil for other methods.
+    /// Creates the change for a request that carries no password. Returns nil for other methods.
     fileprivate init?(_ method: RPCMethod, _ fields: NameFields) throws(EtcdError) {
         switch method {
         case .authEnable: self = .enable
@@ -209,7 +211,7 @@ extension AuthChange {
 }
 
 extension WaitingCall {
-    /// With a name for the logs, and never a password: a message with its first field alone.
+    /// Returns a copy whose loggable request contains only the name, and never a password.
     fileprivate func showing(_ name: [UInt8]) -> WaitingCall {
         var waiting = self
         waiting.shown = []

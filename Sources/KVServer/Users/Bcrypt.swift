@@ -1,16 +1,17 @@
 import CCrypt
 import Glibc
 
-/// Passwords as etcd stores them: bcrypt, at the cost that etcd uses. Takes tens of milliseconds on purpose,
-/// so it must not run on the event loop.
+/// Hashes passwords with bcrypt, as etcd does. It deliberately takes tens of milliseconds, so it
+/// must not run on the event loop.
 enum Bcrypt {
-    /// Bytes of a password that count; bcrypt passes over the rest.
+    /// bcrypt ignores the bytes of a password beyond this length.
     static let maximumBytes = 72
     private static let saltBytes: Int32 = 16
-    /// The variant without the faults of earlier ones.
+    /// The bcrypt variant that fixes the bugs of earlier ones.
     private static let prefix = "$2b$"
 
-    /// A hash with a salt of its own; nil if the library can't, which it always can for such passwords.
+    /// Returns a hash with a random salt, or nil if the library fails, which it does not for a
+    /// valid password.
     static func hash(_ password: [UInt8], cost: Int) -> [UInt8]? {
         var generator = SystemRandomNumberGenerator()
         let salt = (0..<saltBytes).map { _ in CChar(truncatingIfNeeded: generator.next() as UInt8) }
@@ -21,10 +22,10 @@ enum Bcrypt {
         return isMade ? crypt(password, setting) : nil
     }
 
-    /// Whether a password has this hash.
+    /// Returns whether the password matches the hash.
     static func matches(_ password: [UInt8], _ hash: [UInt8]) -> Bool {
-        // Go's library, which etcd uses, writes `$2a$` and means what others call `$2b$`. The C library
-        // takes it for a variant that differs for some passwords beyond ASCII.
+        // etcd's Go library writes `$2a$` but implements what others call `$2b$`. The C library's
+        // `$2a$` differs for some non-ASCII passwords.
         guard hash.count > 4, hash.starts(with: "$2".utf8), hash[3] == UInt8(ascii: "$") else {
             return false
         }
@@ -36,13 +37,13 @@ enum Bcrypt {
     }
 
     private static func crypt(_ password: [UInt8], _ setting: [CChar]) -> [UInt8]? {
-        // It would end at a zero, and take two passwords for one.
+        // A NUL byte would truncate the password, so different passwords could match.
         guard !password.contains(0) else { return nil }
         let data = UnsafeMutableRawPointer.allocate(
             byteCount: MemoryLayout<crypt_data>.size, alignment: 16)
         var phrase = password.map(CChar.init(bitPattern:)) + [0]
         defer {
-            // No trace of a password stays in memory that is given back.
+            // Wipe the password from memory before freeing it.
             explicit_bzero(data, MemoryLayout<crypt_data>.size)
             phrase.withUnsafeMutableBytes { explicit_bzero($0.baseAddress!, $0.count) }
             data.deallocate()
@@ -57,7 +58,7 @@ enum Bcrypt {
     }
 }
 
-/// Comparisons that take as long whatever is in them.
+/// Constant-time comparison of secrets.
 enum Secrets {
     static func areEqual(_ left: ArraySlice<UInt8>, _ right: ArraySlice<UInt8>) -> Bool {
         guard left.count == right.count else { return false }

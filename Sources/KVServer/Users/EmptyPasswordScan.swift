@@ -2,8 +2,8 @@ import KVCore
 import Logging
 import NIOCore
 
-/// Finds the users who can log in with the empty password, for the log and `kvctl doctor`. Belongs
-/// to the event loop.
+/// Finds the users who can log in with an empty password, for the log and `kvctl doctor`. Use it
+/// only on the event loop.
 ///
 /// Each hash is tested once, on a separate thread, so that logins never wait for the scan.
 final class EmptyPasswordScan {
@@ -12,7 +12,7 @@ final class EmptyPasswordScan {
     private let replica: ReplicaLoop
     private let logger: Logger
     private lazy var thread = WorkThread<Void>(niceness: Node.bulkNiceness, makeState: {})
-    /// Whether a hash is that of the empty password.
+    /// Caches, for each hash, whether it matches the empty password.
     private var matches: [[UInt8]: Bool] = [:]
     private var scannedRevision = AuthState().revision
     private var found: [String] = []
@@ -25,7 +25,7 @@ final class EmptyPasswordScan {
         replica.loop.execute { scan.value.scanPeriodically() }
     }
 
-    /// The users' names; nil while the latest change of users has not been scanned.
+    /// The names of those users; nil until the latest auth revision has been scanned.
     var users: [String]? { scannedRevision == replica.auth.revision ? found : nil }
 
     private func scanPeriodically() {

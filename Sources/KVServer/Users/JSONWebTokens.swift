@@ -3,11 +3,12 @@ import KVCore
 import NIOCore
 import ServiceProcess
 
-/// Tokens as etcd makes them with `--auth-token jwt,…`: others may make them, too, who have the key.
+/// JSON Web Tokens, as etcd issues them with `--auth-token jwt,…`. Any service that has the signing
+/// key can issue them too.
 ///
-/// The claims are `username`, `exp` in seconds since 1970, and `revision`, that of the users when the token
-/// was made. etcd refuses a token after any change of users or roles; here one goes on until its user's
-/// password changes.
+/// The claims are `username`, `exp` in seconds since 1970, and `revision`, the auth revision at
+/// which the token was issued. etcd rejects a token after any change of users or roles. Here it
+/// stays valid until its user's password changes.
 struct JSONWebTokens: TokenMaker {
     private static let maxDepth = 8
 
@@ -32,7 +33,8 @@ struct JSONWebTokens: TokenMaker {
     func read(_ token: String, by auth: AuthState) -> (principal: Principal, end: UInt64)? {
         let parts = token.split(separator: ".", omittingEmptySubsequences: false)
         guard parts.count == 3, let signature = Base64.decode(Array(parts[2].utf8)),
-            // The method is ours to choose, not the token's: with "none" nobody would have to sign.
+            // Require the configured algorithm. If the token could choose, "none" would bypass the
+            // signature.
             Self.members(of: parts[0])?["alg"] == .text(Array(key.method.rawValue.utf8)),
             key.isValid(signature, for: Array((parts[0] + "." + parts[1]).utf8)),
             let claims = Self.members(of: parts[1]), case .text(let name)? = claims["username"],
@@ -52,7 +54,8 @@ struct JSONWebTokens: TokenMaker {
         case number(UInt64)
     }
 
-    /// The texts and whole numbers of an object; the first of a name counts, the others make it void.
+    /// Decodes the string and integer properties of a token part. Returns nil if it is malformed or
+    /// repeats such a property.
     private static func members(of part: Substring) -> [String: Value]? {
         guard let text = Base64.decode(Array(part.utf8)) else { return nil }
         var members: [String: Value] = [:]
@@ -80,7 +83,7 @@ struct JSONWebTokens: TokenMaker {
 }
 
 extension Base64 {
-    /// In the alphabet for addresses and without padding, so that a token can stand in any header.
+    /// Encodes as base64url without padding, so that a token is valid in any header.
     static func encodeForAddress(_ bytes: [UInt8]) -> String {
         String(
             decoding: encode(bytes).utf8.compactMap { letter in

@@ -2,11 +2,11 @@ import Crypto
 import NIOCore
 import Synchronization
 
-/// Hashes passwords and checks them on a `FairWorker`, because each takes tens of milliseconds.
-/// Belongs to the event loop.
+/// Hashes and verifies passwords on a `FairWorker`, because each takes tens of milliseconds. Use it
+/// only on the event loop.
 ///
-/// Users take turns, so that somebody who guesses at one password doesn't keep others waiting. A
-/// correct password is cached, so a burst of logins as one user costs one bcrypt.
+/// Users take turns, so that an attacker who guesses one user's password does not delay other
+/// users. A correct password is cached, so a burst of logins as one user costs one bcrypt.
 final class PasswordDesk {
     private let cost: Int
     private let worker: FairWorker<[UInt8], Void>
@@ -17,19 +17,19 @@ final class PasswordDesk {
         worker = FairWorker(loop: loop, makeState: {})
     }
 
-    /// Whether nobody waits for an answer.
+    /// Whether no password job is pending.
     var isIdle: Bool { worker.isIdle }
 
     func close() { worker.close() }
 
-    /// Checks a user's password. There is no answer if the client leaves first.
+    /// Verifies a user's password. The callback is not called if the client disconnects first.
     func check(
         _ password: [UInt8], of user: [UInt8], hash: [UInt8], for call: WaitingCall,
         _ answer: @escaping (Bool) -> Void
     ) {
         guard !cache.contains(password, of: user, hash: hash) else { return answer(true) }
         run(for: user, call, byteCount: password.count, answer: answer) { [cache] in
-            // An earlier login may have cached it while this one waited.
+            // An earlier login may have cached the password while this one waited.
             if cache.contains(password, of: user, hash: hash) { return true }
             guard Bcrypt.matches(password, hash) else { return false }
             cache.insert(password, of: user, hash: hash)
@@ -37,7 +37,7 @@ final class PasswordDesk {
         }
     }
 
-    /// Hashes a new password; nil if bcrypt fails.
+    /// Hashes a new password. The callback receives nil if bcrypt fails.
     func hash(
         _ password: [UInt8], for user: [UInt8], _ call: WaitingCall,
         _ answer: @escaping ([UInt8]?) -> Void
@@ -61,12 +61,12 @@ final class PasswordDesk {
     }
 }
 
-/// Correct passwords, as quick hashes whose key never leaves this process.
+/// A cache of verified passwords, stored as HMACs whose key never leaves this process.
 private final class PasswordCache: Sendable {
     private static let maxCount: Int = 10_000
 
     private let key: SymmetricKey = SymmetricKey(size: .bits256)
-    /// By user: the bcrypt hash that the password matched, and its quick hash.
+    /// For each user, the bcrypt hash that the password matched, and the password's HMAC.
     private let known: Mutex<[[UInt8]: (hash: [UInt8], code: [UInt8])]> = Mutex([:])
 
     func contains(_ password: [UInt8], of user: [UInt8], hash: [UInt8]) -> Bool {

@@ -2,9 +2,10 @@ import Certificates
 import Crypto
 import CryptoExtras
 
-/// What signs JSON Web Tokens, or only checks them: a method of RFC 7518 or RFC 8037, and its keys.
+/// An algorithm from RFC 7518 or RFC 8037 with its keys, for signing or only verifying JSON Web
+/// Tokens.
 struct SigningKey: Sendable {
-    /// The methods that etcd knows.
+    /// The signing algorithms that etcd supports.
     enum Method: String, CaseIterable, Sendable {
         case hs256 = "HS256"
         case hs384 = "HS384"
@@ -46,7 +47,7 @@ struct SigningKey: Sendable {
         case ed25519(Curve25519.Signing.PublicKey, Curve25519.Signing.PrivateKey?)
     }
 
-    /// Why there is no key.
+    /// The reason why the keys cannot be loaded.
     enum Fault: Error {
         case missing
         case mismatch
@@ -56,8 +57,8 @@ struct SigningKey: Sendable {
     let method: Method
     private let keys: Keys
 
-    /// Keys as `--auth-token` names them: PEM, but for the methods with a shared secret, which is the
-    /// private key's file as it is.
+    /// Loads the keys from `--auth-token`. They are PEM, except for the HMAC algorithms, whose
+    /// secret is the raw content of the private key file.
     init(
         _ method: Method, publicKey: [UInt8]?, privateKey: [UInt8]?
     ) throws(Fault) {
@@ -122,7 +123,8 @@ struct SigningKey: Sendable {
         }
     }
 
-    /// The first private or public key in a PEM file. A certificate supplies its public key.
+    /// Returns the first private or public key in a PEM file. A certificate supplies its public
+    /// key.
     private static func der(in file: [UInt8], isPrivate: Bool) -> [UInt8]? {
         for block in PEMFile(file).blocks where !block.bytes.isEmpty {
             if block.label.hasSuffix(isPrivate ? "PRIVATE KEY" : "PUBLIC KEY") {

@@ -4,23 +4,23 @@ import KVCore
 import RaftCore
 import ServiceProcess
 
-/// Makes tokens, and finds out whose they are.
+/// Issues and verifies authentication tokens.
 protocol TokenMaker {
-    /// Proof that this user logged in when the users were at this revision; nil if this member can't make
-    /// any.
+    /// Issues a token for a user who logged in at this auth revision. Returns nil if this member
+    /// cannot sign tokens.
     func token(for name: [UInt8], provenAt: UInt64, by auth: AuthState) -> String?
-    /// Who has this token, and when it ends by the clock on the wall, in milliseconds; nil if it was made by
-    /// nobody who may.
+    /// Returns the token's principal and its expiry in milliseconds since 1970, or nil if the token
+    /// is invalid.
     func read(_ token: String, by auth: AuthState) -> (principal: Principal, end: UInt64)?
-    /// Whether a token that is used doesn't end.
+    /// Whether each use of a token extends its lifetime.
     var isProlongedByUse: Bool { get }
 }
 
-/// Tokens that every member can check, because the secret that signs them is part of the replicated state:
-/// they outlast restarts, and work on members that were away when they were made.
+/// Tokens signed with a secret in the replicated state, so that every member can verify them. They
+/// survive restarts, and work on members that were down when they were issued.
 ///
-/// In base64, little-endian: format u8 (1), made at u64 in milliseconds since 1970, `Principal.provenAt`
-/// u64, the user's name, and an HMAC with SHA-256 over all of it.
+/// Layout, little-endian and in base64: format u8 (1), issue time u64 in milliseconds since 1970,
+/// `Principal.provenAt` u64, the user name, and an HMAC-SHA256 over all of it.
 struct SimpleTokens: TokenMaker {
     private static let format: UInt8 = 1
     private static let headBytes = 17
@@ -45,7 +45,7 @@ struct SimpleTokens: TokenMaker {
             bytes.count > Self.headBytes + Self.macBytes, bytes[0] == Self.format
         else { return nil }
         let content = bytes.dropLast(Self.macBytes)
-        // Compares in constant time.
+        // This comparison takes constant time.
         guard
             HMAC<SHA256>.isValidAuthenticationCode(
                 bytes.suffix(Self.macBytes), authenticating: content,

@@ -2,21 +2,22 @@ import KVCore
 import NIOCore
 import ServiceProcess
 
-/// Finds out who calls, by the tokens that clients send along. Belongs to the event loop.
+/// Authenticates requests by their tokens. Use it only on the event loop.
 ///
-/// A token is checked when it comes for the first time, and remembered: with `--auth-token simple` one that
-/// is used doesn't end. What the user may do, or whether there is still such a user, isn't asked here.
+/// A token is verified on first use and then cached. With `--auth-token simple`, each use extends
+/// its lifetime. Whether the user still exists, and has permission, is checked elsewhere.
 final class TokenDesk {
-    /// Tokens that are remembered. Further ones are checked each time, and end by their own date.
+    /// The cache's capacity. Further tokens are verified on each use, and expire at their original
+    /// time.
     private static let maxKnown = 65_536
-    /// After so long a token is checked again, however late it ends.
+    /// A cached token is verified again after this time, however late it expires.
     private static let longestMilliseconds: UInt64 = 3_600_000
 
-    /// A token that was checked.
+    /// A verified token in the cache.
     final class Known {
         fileprivate let token: String
         fileprivate let principal: Principal
-        /// When it ends if it isn't used.
+        /// The time at which the entry expires unless it is used.
         @exclusivity(unchecked) fileprivate var end: NIODeadline
 
         fileprivate init(_ token: String, _ principal: Principal, end: NIODeadline) {
@@ -37,9 +38,9 @@ final class TokenDesk {
         isProlongedByUse = maker.isProlongedByUse
     }
 
-    /// Whose token it is.
+    /// Returns the principal that a token authenticates.
     ///
-    /// - Parameter last: the previous token of the same connection, which spares the lookup.
+    /// - Parameter last: The connection's previous token, which saves a cache lookup.
     func principal(of token: String, last: inout Known?) -> Principal {
         let now = replica.loop.now
         if last.map({ $0.token != token || now >= $0.end }) ?? true { last = known[token] }
@@ -68,7 +69,7 @@ final class TokenDesk {
         known[token] = entry
     }
 
-    /// A token for a user who has proved who they are; nil if this member can't make any.
+    /// Issues a token for an authenticated user. Returns nil if this member cannot sign tokens.
     func token(for name: [UInt8], provenAt: UInt64) -> String? {
         maker.token(for: name, provenAt: provenAt, by: replica.auth)
     }

@@ -1,16 +1,15 @@
 import NIOCore
 import Settings
 
-/// What a member is told of passwords and tokens.
+/// The settings for passwords and tokens.
 struct UserSettings: Sendable {
-    /// How often bcrypt repeats itself, as a power of two.
+    /// The bcrypt cost: the base-2 logarithm of the number of rounds.
     var bcryptCost = 10
-    /// How long a simple token is good that nobody uses.
+    /// The time after which an unused simple token expires.
     var tokenLife = TimeAmount.seconds(300)
-    /// With it, tokens are JSON Web Tokens.
+    /// The key and TTL of JSON Web Tokens; nil for simple tokens.
     var signing: (key: SigningKey, life: TimeAmount)?
 
-    /// The defaults.
     init() {}
 
     var tokenMaker: any TokenMaker {
@@ -35,7 +34,7 @@ extension UserSettings {
         default:
             throw .settings(
                 "\(settings.source(Self.flag)) is \"\(parts.first ?? "")\"",
-                remedy: "write simple, or jwt with its options")
+                remedy: "use simple, or jwt with its options")
         }
     }
 
@@ -49,23 +48,23 @@ extension UserSettings {
                 values.updateValue(pair[1], forKey: pair[0]) == nil
             else {
                 throw .settings(
-                    "\(source) has \"\(pair.first ?? option)\", which is no option of jwt, or is there twice",
+                    "\(source) has the unknown or repeated jwt option \"\(pair.first ?? option)\"",
                     remedy:
-                        "its options are sign-method, priv-key, pub-key and ttl, each as NAME=VALUE"
+                        "the options are sign-method, priv-key, pub-key and ttl, each as NAME=VALUE"
                 )
             }
         }
         guard let method = values["sign-method"].flatMap(SigningKey.Method.init(rawValue:)) else {
             let known = SigningKey.Method.allCases.map(\.rawValue).joined(separator: ", ")
             throw .settings(
-                "\(source) names no sign-method that is known here",
+                "\(source) has a missing or unknown sign-method",
                 remedy: "choose one of \(known)")
         }
         let life = values["ttl"].map(GoDuration.parse) ?? usualWebTokenLife
         guard let life, life >= .seconds(1), life <= .seconds(longestTokenSeconds) else {
             throw .settings(
                 "\(source) has the ttl \"\(values["ttl"] ?? "")\"",
-                remedy: "write a length of time such as 10m, 1s or more")
+                remedy: "use a duration of at least 1s, such as 10m")
         }
         func file(_ option: String) throws(StartupError) -> [UInt8]? {
             guard let path = values[option] else { return nil }
@@ -81,20 +80,20 @@ extension UserSettings {
             throw .settings(
                 "\(source) \(error.cause(method))",
                 remedy:
-                    "name a key in PEM that fits the method, or for HS256 to HS512 a file with a secret"
+                    "use a PEM key that matches the method, or a secret file for HS256 to HS512"
             )
         }
     }
 }
 
 extension SigningKey.Fault {
-    /// Says nothing of what is in the files.
+    /// Describes the fault without revealing the content of the key files.
     fileprivate func cause(_ method: SigningKey.Method) -> String {
         switch self {
         case .missing: "names no key for \(method.rawValue)"
-        case .mismatch: "names a pub-key and a priv-key that don't belong together"
+        case .mismatch: "names a pub-key and a priv-key that do not match"
         case .unreadable(let isPrivate):
-            "names a \(isPrivate ? "priv-key" : "pub-key") that is none for \(method.rawValue)"
+            "names a \(isPrivate ? "priv-key" : "pub-key") that is invalid for \(method.rawValue)"
         }
     }
 }

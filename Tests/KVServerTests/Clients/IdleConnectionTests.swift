@@ -6,8 +6,8 @@ import Testing
 
 @testable import KVServer
 
-/// One connection on a clock that the test moves.
-@Suite("Connections that are silent")
+/// Tests one connection on a simulated clock.
+@Suite("Idle connections")
 struct IdleConnectionTests {
     private let channel = EmbeddedChannel()
     private let service = SilentService()
@@ -21,7 +21,7 @@ struct IdleConnectionTests {
         let outbox = ClientOutbox(nodeName: "n", journal: journal)
         let ranges = RangeCalls(
             RangeStreams(loop: channel.eventLoop, drainedBytes: 1) {
-                preconditionFailure("nobody reads a range here")
+                preconditionFailure("these tests read no ranges")
             })
         idle = IdleConnections(loop: channel.eventLoop, logger: Logger(label: "test")) {
             service.connection.map { [service.session($0, outbox, ranges)] } ?? []
@@ -40,7 +40,7 @@ struct IdleConnectionTests {
         try channel.writeInbound(ByteBuffer(bytes: bytes))
     }
 
-    /// The payloads of the questions that were sent since the last look.
+    /// Returns the payloads of the PINGs sent since the last call.
     private func pings() throws -> [[UInt8]] {
         var bytes: [UInt8] = []
         while let part = try channel.readOutbound(as: ByteBuffer.self) {
@@ -59,9 +59,11 @@ struct IdleConnectionTests {
         for _ in 0..<looks { channel.embeddedEventLoop.advanceTime(by: IdleConnections.interval) }
     }
 
-    @Test("are asked for a sign of life; who answers stays") func answered() throws {
+    @Test("an idle connection is pinged, and stays open if the client responds") func answered()
+        throws
+    {
         for _ in 0..<3 {
-            // The first look after an answer sees that it came.
+            // The first check after an acknowledgement only registers that activity.
             pass(looks: IdleConnections.looksBeforePing + 1)
             let question = try #require(try pings().first)
             try send(Self.frame(type: 6, flags: 1, question))
@@ -70,7 +72,8 @@ struct IdleConnectionTests {
         try channel.close().wait()
     }
 
-    @Test("are closed when the first request only trickles in") func trickling() throws {
+    @Test("a connection is closed if its first request arrives too slowly") func trickling() throws
+    {
         try send([0, 0, 100, 1, 4, 0, 0, 0, 1])
         for _ in 0..<IdleConnections.looksBeforeClose {
             #expect(channel.isActive)
@@ -80,7 +83,9 @@ struct IdleConnectionTests {
         #expect(!channel.isActive)
     }
 
-    @Test("are closed when nothing comes") func vanished() throws {
+    @Test("a connection is closed if the client does not respond to the ping") func vanished()
+        throws
+    {
         pass(looks: IdleConnections.looksBeforeClose)
         #expect(try pings().count == 1)
         #expect(channel.isActive)
@@ -89,7 +94,7 @@ struct IdleConnectionTests {
     }
 }
 
-/// Keeps the connection, and one session for it.
+/// A stub service that holds the connection and one session for it.
 private final class SilentService: GRPCService {
     var connection: GRPCServerConnection?
     private var known: ClientSession?

@@ -7,12 +7,12 @@ import Replica
 
 @testable import KVServer
 
-/// One client of `RangeStreams`, without a network and on a clock that the test moves. The client
-/// reads what it is told to read, and nothing else.
+/// Connects one client to `RangeStreams`, without a network and on a simulated clock. The client
+/// reads only when the test makes it.
 final class RangeHarness {
     struct StreamEnded: Error {}
 
-    /// How far ahead of its client a stream is sent.
+    /// The client's flow-control window for each stream.
     static let windowBytes = 65_535
 
     private let loop = NIOAsyncTestingEventLoop()
@@ -21,15 +21,15 @@ final class RangeHarness {
     private let socket = LateSocket()
     private var client: ClientCore
     private var blocks = RequestBlocks(authority: "test", isSecure: false, userAgent: "test")
-    /// What the server sent and the client hasn't read.
+    /// The server's output that the client has not read yet.
     private var unread: [ByteBuffer] = []
     private var messages: [UInt64: [UInt8]] = [:]
     private var outcomes: [UInt64: ClientCore.Outcome] = [:]
     private var asked: UInt64 = 0
-    /// A test that waits for bytes in vain fails; it never hangs.
+    /// Closes the channel after 30 s, so that a test that waits for bytes fails instead of hanging.
     private var patience: Task<Void, Never>?
 
-    /// A connected client of a map of so many keys.
+    /// Creates a store with this many keys and connects a client to it.
     init(keys: Int) async throws {
         var limits = HTTP2Limits()
         limits.streamReceiveWindowBytes = Self.windowBytes
@@ -46,14 +46,14 @@ final class RangeHarness {
             try? await channel.close()
         }
         try await send()
-        // What both say first.
+        // Exchange the connection prefaces.
         while let bytes: ByteBuffer = try await channel.readOutbound() {
             unread.append(bytes)
             try await read()
         }
     }
 
-    /// Ends the connection and whatever is under way on it.
+    /// Closes the connection and ends its open ranges.
     func close() async throws {
         patience?.cancel()
         try await channel.close()
@@ -61,12 +61,12 @@ final class RangeHarness {
         await loop.shutdownGracefully()
     }
 
-    /// Lets time pass.
+    /// Advances the simulated clock.
     func pass(_ time: TimeAmount) async { await loop.advanceTime(by: time) }
 
-    // MARK: - The client
+    // MARK: - Client side
 
-    /// Asks for all keys; returns the number of the call, from 1.
+    /// Sends a range request, by default for all keys. Returns the request's number, starting at 1.
     func ask(_ request: RangeRequest = all, timeout: TimeAmount? = nil) async throws -> UInt64 {
         var message: [UInt8] = []
         request.encode(into: &message)
@@ -80,25 +80,25 @@ final class RangeHarness {
         return asked
     }
 
-    /// Gives a call up.
+    /// Cancels a request by resetting its stream.
     func cancel(_ call: UInt64) async throws {
         client.engine.resetStream(StreamID(RangeService.stream(ofCall: call)), .cancel)
         try await send()
     }
 
-    /// Waits until so many bytes have come, without reading them.
+    /// Waits until the server has sent this many bytes, without reading them.
     func await(bytes: Int) async throws {
         while unread.reduce(0, { $0 + $1.readableBytes }) < bytes {
             unread.append(try await channel.waitForOutboundWrite())
         }
     }
 
-    /// Reads until the server may send more, or the call is over.
+    /// Reads until the client sends a window update or the request ends.
     func readSome(of call: UInt64) async throws {
         while outcomes[call] == nil { if try await read() { return } }
     }
 
-    /// Reads what comes next; true if the client had to say something to it.
+    /// Reads the server's next write. Returns true if the client sent frames in reply.
     @discardableResult
     private func read() async throws -> Bool {
         let bytes =
@@ -119,7 +119,7 @@ final class RangeHarness {
         return try await send()
     }
 
-    /// Reads until a call is over; returns its message, if one came, and how it ended.
+    /// Reads until a request ends, and returns its outcome and its message, if any.
     func readAll(_ call: UInt64) async throws -> (message: [UInt8]?, outcome: ClientCore.Outcome) {
         while true {
             if let outcome = outcomes[call] { return (messages[call], outcome) }
@@ -136,23 +136,23 @@ final class RangeHarness {
         return true
     }
 
-    // MARK: - The server
+    // MARK: - Server side
 
-    /// Why a call failed at the server; nil if it didn't, or not yet.
+    /// Returns the request's failure on the server, or nil if it has not failed.
     func failure(of call: UInt64) async throws -> RequestFailure? {
         try await loop.executeInContext { [service] in
             service.failures[RangeService.stream(ofCall: call)]
         }
     }
 
-    /// Whether a call's answer was given out as a whole.
+    /// Returns whether the whole response has been passed to the connection.
     func isGiven(_ call: UInt64) async throws -> Bool {
         try await loop.executeInContext { [service] in
             service.given.contains(RangeService.stream(ofCall: call))
         }
     }
 
-    /// Waits until a call has failed or was given out as a whole.
+    /// Waits until a request has failed or its whole response has been passed to the connection.
     func settle(_ call: UInt64) async {
         await withCheckedContinuation { continuation in
             loop.execute { [service] in
@@ -161,12 +161,13 @@ final class RangeHarness {
         }
     }
 
-    /// Whether everything has left.
+    /// Whether all ranges have been sent completely.
     var isIdle: Bool {
         get async throws { try await loop.executeInContext { [service] in service.ranges.isIdle } }
     }
 
-    /// Makes the socket keep the newest write until the next, as a busy one does; or no longer.
+    /// Sets whether the socket holds back its newest write until the next one, as a busy socket
+    /// does.
     func setSocketLate(_ isLate: Bool) async throws {
         try await loop.executeInContext { [socket, channel] in
             socket.isLate = isLate
@@ -174,7 +175,7 @@ final class RangeHarness {
         }
     }
 
-    /// All keys with their values.
+    /// A request for all keys and their values.
     static let all: RangeRequest = {
         var request = RangeRequest()
         request.key = [0]
@@ -183,7 +184,7 @@ final class RangeHarness {
     }()
 }
 
-/// Takes every request for a large range. `@unchecked Sendable`: used on the loop alone.
+/// Serves every request as a large range. `@unchecked Sendable`: used on the loop only.
 private final class RangeService: GRPCService, @unchecked Sendable {
     private var store = Store()
     private var connection: GRPCServerConnection?
@@ -212,7 +213,7 @@ private final class RangeService: GRPCService, @unchecked Sendable {
         ranges.ended = { [unowned self] in ended(UInt32($0), $1) }
     }
 
-    /// A client opens the odd streams in turn.
+    /// Returns a request's stream ID. Clients use consecutive odd IDs.
     static func stream(ofCall call: UInt64) -> UInt32 { UInt32(call) * 2 - 1 }
 
     private func ended(_ stream: UInt32, _ failure: RequestFailure?) {
@@ -223,7 +224,7 @@ private final class RangeService: GRPCService, @unchecked Sendable {
         waiting.removeValue(forKey: stream)?()
     }
 
-    /// Does something when a call has ended, at once if it has.
+    /// Runs an action when a request ends, or immediately if it already has.
     func whenEnded(_ stream: UInt32, _ action: @escaping () -> Void) {
         if failures[stream] != nil || given.contains(stream) { return action() }
         waiting[stream] = action
@@ -248,7 +249,7 @@ private final class RangeService: GRPCService, @unchecked Sendable {
                 tag, range, on: store.takeView(), to: stream, of: connection,
                 timeoutMicroseconds: timeouts[stream].map { UInt64($0 / 1_000) })
         } catch {
-            preconditionFailure("the harness asks for what can be answered: \(error)")
+            preconditionFailure("the harness must send only valid ranges: \(error)")
         }
     }
 
@@ -267,9 +268,8 @@ private final class RangeService: GRPCService, @unchecked Sendable {
     func readBatchComplete(on connection: GRPCServerConnection) {}
 }
 
-/// A socket that may keep its newest write until the next one comes: what a connection looks like
-/// whose client reads more slowly than the server writes. `@unchecked Sendable`: used on the loop
-/// alone.
+/// Simulates the socket of a client that reads more slowly than the server writes, by holding back
+/// the newest write until the next one. `@unchecked Sendable`: used on the loop only.
 private final class LateSocket: ChannelOutboundHandler, @unchecked Sendable {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

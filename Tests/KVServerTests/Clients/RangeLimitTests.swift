@@ -7,13 +7,13 @@ import Testing
 
 @testable import KVServer
 
-/// What large ranges may take, on a clock that the tests move: who takes too much, or too long, is
-/// refused or cut off, and nobody else is.
-@Suite("The limits of large ranges")
+/// Checks on a simulated clock that the timeouts of large ranges end exactly the requests that
+/// exceed them.
+@Suite("Timeouts of large ranges")
 struct RangeLimitTests {
-    /// Answered with more than a step's bytes, so that every step waits for the client.
+    /// Enough keys for a response of several chunks, so that each step waits for the client.
     private static let manyKeys = 1_000
-    /// Answered with more than a stream takes ahead, but in one step.
+    /// Enough keys to exceed the stream's window, but not one chunk.
     private static let someKeys = 200
 
     private static let second = TimeAmount.seconds(1)
@@ -23,7 +23,7 @@ struct RangeLimitTests {
         _ place: SourceLocation = #_sourceLocation
     ) {
         guard case .failed(let error) = outcome else {
-            Issue.record("not cut off: \(outcome)", sourceLocation: place)
+            Issue.record("the stream was not reset: \(outcome)", sourceLocation: place)
             return
         }
         #expect(error.status.code == code, sourceLocation: place)
@@ -37,9 +37,9 @@ struct RangeLimitTests {
         #expect(try Etcdserverpb_RangeResponse(serializedBytes: message).kvs.count == keys)
     }
 
-    // MARK: - Clients that take nothing
+    // MARK: - Stalled clients
 
-    @Test("a client that takes nothing for a minute is cut off")
+    @Test("the stream is reset if the client stops reading for a minute")
     func stalled() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
         let call = try await harness.ask()
@@ -53,7 +53,7 @@ struct RangeLimitTests {
         try await harness.close()
     }
 
-    @Test("a client that takes a little now and then gets everything, however long it takes")
+    @Test("a slow client that keeps making progress receives the whole range")
     func slow() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
         let call = try await harness.ask()
@@ -67,7 +67,7 @@ struct RangeLimitTests {
         try await harness.close()
     }
 
-    @Test("a client that doesn't take the end of what was given out is cut off after a minute")
+    @Test("the stream is reset if the client leaves the last chunk unread for a minute")
     func stalledAtTheEnd() async throws {
         let harness = try await RangeHarness(keys: Self.someKeys)
         let call = try await harness.ask()
@@ -81,7 +81,7 @@ struct RangeLimitTests {
         try await harness.close()
     }
 
-    @Test("a client that takes the end of what was given out after nearly a minute gets it")
+    @Test("a client that reads the last chunk just within the stall timeout receives it")
     func slowAtTheEnd() async throws {
         let harness = try await RangeHarness(keys: Self.someKeys)
         let call = try await harness.ask()
@@ -92,9 +92,9 @@ struct RangeLimitTests {
         try await harness.close()
     }
 
-    // MARK: - Time
+    // MARK: - Deadlines
 
-    @Test("a sorted range that takes more than a minute is cut off, though its client reads")
+    @Test("a sorted range is reset after a minute even if its client keeps reading")
     func sorted() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
         var request = RangeHarness.all
@@ -114,7 +114,7 @@ struct RangeLimitTests {
         try await harness.close()
     }
 
-    @Test("a range whose client's time is over in the middle of the answer is cut off")
+    @Test("the stream is reset if the client's deadline expires during the response")
     func deadline() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
         let call = try await harness.ask(timeout: .seconds(5))
@@ -123,13 +123,13 @@ struct RangeLimitTests {
         #expect(try await harness.failure(of: call) == nil)
         await harness.pass(Self.second)
         #expect(try await harness.failure(of: call)?.error == .deadlineExceeded)
-        // As if the client had given up itself; clients show it as their deadline.
+        // The reset code is CANCEL, which clients report as an exceeded deadline.
         Self.expectCutOff(try await harness.readAll(call).outcome, .canceled)
         #expect(try await harness.isIdle)
         try await harness.close()
     }
 
-    @Test("ranges whose clients' time is over end, though the thread hasn't come to them")
+    @Test("queued ranges fail at their deadline even if the thread has not started them")
     func deadlineBeforeItsTurn() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
         var calls: [UInt64] = []
@@ -141,7 +141,7 @@ struct RangeLimitTests {
         try await harness.close()
     }
 
-    @Test("ranges are not over until their socket has taken them")
+    @Test("a range counts as open until its last bytes are written to the socket")
     func busyConnection() async throws {
         let harness = try await RangeHarness(keys: 3)
         try await harness.setSocketLate(true)

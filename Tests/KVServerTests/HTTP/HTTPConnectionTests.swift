@@ -6,8 +6,8 @@ import Testing
 
 @testable import KVServer
 
-/// HTTP/1.1 connections on a clock that the test moves.
-@Suite("HTTP/1.1 connections that keep their places for nothing")
+/// Tests HTTP/1.1 connections on a simulated clock.
+@Suite("Timeouts and limits of HTTP/1.1 connections")
 struct HTTPConnectionTests {
     private let loop = EmbeddedEventLoop()
     private let router = HTTPRouter()
@@ -16,7 +16,7 @@ struct HTTPConnectionTests {
 
     private final class Exchanges { var all: [HTTPExchange] = [] }
 
-    /// Counts how often the socket is asked for more.
+    /// Counts the reads requested from the socket.
     private final class Reads: ChannelOutboundHandler {
         typealias OutboundIn = Never
         var count = 0
@@ -61,7 +61,7 @@ struct HTTPConnectionTests {
         return text
     }
 
-    @Test("without a request they end after ten minutes, and each request counts anew")
+    @Test("an idle connection closes after ten minutes, and each request restarts the timeout")
     func idle() throws {
         let channel = try connect()
         loop.advanceTime(by: .minutes(9))
@@ -73,7 +73,7 @@ struct HTTPConnectionTests {
         #expect(!channel.isActive)
     }
 
-    @Test("a request that doesn't go on is refused after a minute") func stalled() throws {
+    @Test("a request whose body stalls for a minute is rejected with 408") func stalled() throws {
         let channel = try connect()
         try send(begin("/body", "1", of: 3), channel)
         loop.advanceTime(by: .seconds(50))
@@ -85,7 +85,7 @@ struct HTTPConnectionTests {
         #expect(!channel.isActive)
     }
 
-    @Test("an answer may be silent for as long as it likes") func silentAnswer() throws {
+    @Test("a pending response has no timeout") func silentAnswer() throws {
         let channel = try connect()
         try send(begin("/stream", "", of: 0), channel)
         loop.advanceTime(by: .hours(5))
@@ -94,7 +94,7 @@ struct HTTPConnectionTests {
         #expect(try answer(channel).hasSuffix("at last"))
     }
 
-    @Test("when bodies take too much room, the one that has been coming for the longest gives way")
+    @Test("the oldest incomplete request is rejected when request bodies exceed the memory limit")
     func crowd() throws {
         var channels: [EmbeddedChannel] = []
         for _ in 0..<4 {
@@ -109,7 +109,7 @@ struct HTTPConnectionTests {
             try send("0123456789", channel)
             #expect(try answer(channel).hasPrefix("HTTP/1.1 200 OK"))
         }
-        // One that leaves takes its bytes along.
+        // A client that disconnects releases its bytes from the limit.
         for _ in 0..<9 {
             let channel = try connect()
             try send(begin("/body", String(repeating: "x", count: 30), of: 40), channel)
@@ -118,7 +118,7 @@ struct HTTPConnectionTests {
         }
     }
 
-    @Test("the next request waits until the client has taken the last answer") func order() throws {
+    @Test("a pipelined request waits until the connection is writable") func order() throws {
         let channel = try connect()
         channel.isWritable = false
         try send(begin("/body", "a", of: 1) + begin("/body", "b", of: 1), channel)
@@ -128,7 +128,7 @@ struct HTTPConnectionTests {
         #expect(try answer(channel).components(separatedBy: "200 OK").count == 3)
     }
 
-    @Test("while a request waits for the one before it, nothing more is read")
+    @Test("reading pauses while a pipelined request is queued")
     func heldReads() throws {
         let channel = try connect()
         let reads = Reads()
@@ -137,7 +137,7 @@ struct HTTPConnectionTests {
         let exchange = try #require(exchanges.all.first)
         exchange.noticesEnd = true
         channel.pipeline.read()
-        #expect(reads.count == 1, "a client that leaves is to be noticed")
+        #expect(reads.count == 1, "reading must continue, to detect a disconnect")
         try send(begin("/stream", "", of: 0) + begin("/stream", "", of: 0), channel)
         channel.pipeline.read()
         #expect(reads.count == 1 && exchanges.all.count == 1)
@@ -147,7 +147,7 @@ struct HTTPConnectionTests {
     }
 
     @Test(
-        "what isn't HTTP is told so, in its turn",
+        "malformed input is rejected after the earlier response has been sent",
         arguments: [
             ("GET / HTTP/9.9\r\n\r\n", "400 Bad Request"), ("nonsense\r\n\r\n", "400 Bad Request"),
             (
@@ -167,8 +167,8 @@ struct HTTPConnectionTests {
         #expect(!channel.isActive)
     }
 
-    @Test("who knows no chunks gets a stream that ends with the connection") func oldClient() throws
-    {
+    @Test("a streamed response to an HTTP/1.0 client ends by closing the connection")
+    func oldClient() throws {
         let channel = try connect()
         try send("POST /stream HTTP/1.0\r\nconnection: keep-alive\r\n\r\n", channel)
         let exchange = try #require(exchanges.all.first)

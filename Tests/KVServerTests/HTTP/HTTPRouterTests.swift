@@ -6,7 +6,7 @@ import Testing
 
 @testable import KVServer
 
-/// HTTP/1.1 without a network: bytes in, bytes out.
+/// Tests HTTP/1.1 on an embedded channel, without a network.
 @Suite("HTTP/1.1: paths, bodies, limits, back-pressure")
 struct HTTPRouterTests {
     private let router = HTTPRouter()
@@ -44,7 +44,9 @@ struct HTTPRouterTests {
         }
     }
 
-    @Test("requests come whole, one after the other on one connection") func bodies() throws {
+    @Test("each request on a connection is dispatched once its body is complete") func bodies()
+        throws
+    {
         registerEcho()
         try connect()
         try send("POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 8\r\n\r\n1234")
@@ -55,14 +57,14 @@ struct HTTPRouterTests {
         #expect(try answer().hasSuffix("\r\n\r\nabc"))
     }
 
-    @Test("a body that nobody asked for is passed over") func uselessBody() throws {
+    @Test("an unexpected request body is ignored") func uselessBody() throws {
         registerEcho()
         try connect()
         try send("GET /query?a=1 HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}")
         #expect(try answer().hasSuffix("a=1"))
     }
 
-    @Test("the query is decoded; a name alone has an empty value") func query() throws {
+    @Test("the query is decoded, and a name without = has an empty value") func query() throws {
         registerEcho()
         try connect()
         try send("GET /query?a=1&verbose&b=%2Fx+y%zz HTTP/1.1\r\nhost: x\r\n\r\n")
@@ -70,9 +72,9 @@ struct HTTPRouterTests {
     }
 
     @Test(
-        "what isn't served is refused at once, with what is",
+        "an unknown path, wrong method or oversized body is rejected with an explanation",
         arguments: [
-            ("GET /nothing", "", "404 Not Found", "there are /echo, /query;"),
+            ("GET /nothing", "", "404 Not Found", "the paths are /echo, /query;"),
             ("GET /echo", "", "405 Method Not Allowed", "use POST"),
             ("POST /echo", "content-length: 9\r\n", "413 Payload Too Large", "8 bytes"),
             (
@@ -90,7 +92,7 @@ struct HTTPRouterTests {
         #expect(answer.contains("connection: close"), "\(answer)")
     }
 
-    @Test("a client that asks before it sends a large body is told to go on") func expect() throws {
+    @Test("a request with Expect: 100-continue receives 100 Continue") func expect() throws {
         registerEcho()
         try connect()
         try send(
@@ -100,7 +102,7 @@ struct HTTPRouterTests {
         #expect(try answer().hasSuffix("ok"))
     }
 
-    @Test("pieces leave as chunks; a slow client and one that leaves are noticed")
+    @Test("a streamed response is chunked, and reports writability and a disconnect")
     func pieces() throws {
         var exchanges: [HTTPExchange] = []
         router.on("/stream") { _, exchange in

@@ -6,9 +6,9 @@ import Testing
 
 @testable import KVServer
 
-@Suite("Calls that a browser makes for web pages")
+@Suite("Cross-origin requests from browsers")
 struct OriginTests {
-    /// The answer to a request with these headers, to a member that is reached as `db:2379`.
+    /// Returns the response to a request with these headers, sent to a member at `db:2379`.
     private func answer(
         _ method: String, _ headers: [String], allowed: [String] = []
     ) throws -> String {
@@ -35,12 +35,12 @@ struct OriginTests {
 
     private static let foreign = "origin: https://elsewhere.example"
 
-    @Test("programs, which name no page, are served")
+    @Test("a request without an Origin header is served")
     func programs() throws {
         #expect(try answer("POST", []).hasSuffix("served"))
     }
 
-    @Test("a page of another origin changes nothing, and hears how it could be allowed")
+    @Test("a cross-origin POST is rejected with a hint about --cors")
     func foreignPage() throws {
         for origin in [Self.foreign, "origin: null", "origin: http://db"] {
             let answer = try answer("POST", [origin, "x-martlet-request: 1"])
@@ -51,7 +51,7 @@ struct OriginTests {
         #expect(try !answer("OPTIONS", [Self.foreign]).contains("access-control"))
     }
 
-    @Test("this member's own page is served with a header that no form can send")
+    @Test("a same-origin POST is served only with the X-Martlet-Request header")
     func ownPage() throws {
         for origin in ["origin: http://db:2379", "origin: https://DB:2379"] {
             #expect(try answer("POST", [origin, "X-Martlet-Request: 1"]).hasSuffix("served"))
@@ -59,7 +59,7 @@ struct OriginTests {
         }
     }
 
-    @Test("pages of allowed origins may ask, call, and read the answer")
+    @Test("an allowed origin passes the preflight and can read responses")
     func allowedPage() throws {
         for allowed in ["https://elsewhere.example", "HTTPS://Elsewhere.Example", "*"] {
             let question = try answer("OPTIONS", [Self.foreign], allowed: [allowed])

@@ -7,11 +7,11 @@ import Testing
 
 @testable import KVServer
 
-/// What is told of calls: which step took how long, in lines and in traces.
-@Suite("Journal") struct JournalTests {
+/// Tests request logging and tracing: latency steps, request summaries and trace settings.
+@Suite("Request logs and traces") struct JournalTests {
     // MARK: - Steps
 
-    @Test("an entry's times are known as long as they matter, and older ones nearly")
+    @Test("the times of recent entries are exact, and those of older ones approximate")
     func entryTimes() throws {
         var times = EntryTimes()
         let count: UInt64 = 100_000
@@ -23,7 +23,7 @@ import Testing
         #expect(times.time(count, \.last) == count * 1_000)
         #expect(times.time(count, \.durable) == nil)
         #expect(times.time(count - 1, \.durable) == count * 1_000)
-        // The longer ago, the less precisely.
+        // The precision decreases with age.
         for age: UInt64 in [10, 100, 1_000, 10_000, 90_000] {
             let time = try #require(times.time(count - age, \.last)) / 1_000
             #expect(time >= count - age && time <= count - age + age / 8 + 1, "\(age) ago")
@@ -45,7 +45,7 @@ import Testing
         return times.steps(of: .entry(1), from: begin, to: end, loopBegan: 0)
     }
 
-    @Test("the longest step is the one that the answer waited for")
+    @Test("the longest step is the one that delayed the response most")
     func longestStep() {
         func longest(_ logged: UInt64, _ durable: UInt64, _ committed: UInt64) -> CallStep.Kind? {
             Self.steps(
@@ -55,12 +55,12 @@ import Testing
         #expect(longest(180, 185, 190) == .queue)
         #expect(longest(101, 170, 171) == .sync)
         #expect(longest(101, 102, 171) == .quorum)
-        // The others had it, and nobody waited for this disk.
+        // The other members committed the entry first, so the local sync delayed nothing.
         #expect(longest(101, 199, 171) == .quorum)
         #expect(longest(101, 102, 103) == .apply)
     }
 
-    @Test("steps lie within their call") func stepsWithinCall() {
+    @Test("steps are clamped to the duration of their request") func stepsWithinCall() {
         let steps = Self.steps(logged: 50, durable: 250, committed: 60, from: 100, to: 200)
         #expect(steps.allSatisfy { $0.begin >= 100 && $0.begin <= $0.end && $0.end <= 200 })
         #expect(steps.map(\.kind) == [.queue, .sync, .quorum, .apply])
@@ -69,9 +69,9 @@ import Testing
         #expect(read.map(\.nanoseconds) == [5_000, 3_000])
     }
 
-    // MARK: - Texts
+    // MARK: - Request summaries and trace context
 
-    @Test("a request is told by its keys, and never by its values")
+    @Test("a request summary includes keys but never values")
     func requestTexts() throws {
         var put: [UInt8] = []
         WireWriter.appendString(1, "a \"b\"", to: &put)
@@ -85,10 +85,10 @@ import Testing
         }
         #expect(range("a", "") == #""a""#)
         #expect(range("a", "b") == #""a" to "b""#)
-        #expect(range("a", "\0") == #""a" and all behind it"#)
+        #expect(range("a", "\0") == #""a" and all later keys"#)
         #expect(range("\0", "\0") == "all keys")
         #expect(RequestText.text(of: .leaseRevoke, [0x08, 0x1f]) == "lease 1f")
-        // A transaction of which only the beginning was kept.
+        // A truncated transaction is summarized as far as it goes.
         var txn: [UInt8] = []
         for key in ["x", "y"] {
             let operation = WireWriter.beginMessage(2, to: &txn)
@@ -107,7 +107,7 @@ import Testing
     }
 
     @Test(
-        "the caller's trace is taken up if it says what it should",
+        "a valid traceparent header is parsed, and its sampling decision is followed",
         arguments: [
             ("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", true),
             ("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00", false),
@@ -123,7 +123,7 @@ import Testing
     }
 
     @Test(
-        "a trace that says nothing is none",
+        "an invalid traceparent header is ignored",
         arguments: [
             "", "00", "00-00000000000000000000000000000000-b7ad6b7169203331-01",
             "00-0af7651916cd43dd8448eb211c80319c-0000000000000000-01",
@@ -135,7 +135,7 @@ import Testing
         ]) func noTraceParent(_ text: String)
     { #expect(TraceParent(text) == nil) }
 
-    @Test("of traces that begin here the share is recorded that was asked for") func share() {
+    @Test("traces without a parent are sampled at the configured ratio") func share() {
         let sampler = TraceSampler(share: 0.25, heedsParent: true)
         let step = UInt64.max / 1_000
         let count = (0..<1_000).count {
@@ -154,7 +154,7 @@ import Testing
     }
 
     @Test(
-        "nothing is traced unless somebody says so",
+        "tracing is off unless it is configured and not disabled",
         arguments: [
             [:], ["OTEL_SERVICE_NAME": "x"], ["OTEL_EXPORTER_OTLP_ENDPOINT": ""],
             ["OTEL_EXPORTER_OTLP_ENDPOINT": "http://c:1", "OTEL_SDK_DISABLED": "true"],
@@ -166,7 +166,9 @@ import Testing
         #expect(reader.notes == [])
     }
 
-    @Test("OpenTelemetry's variables mean here what they mean elsewhere") func variables() throws {
+    @Test("OpenTelemetry's environment variables have their standard meaning") func variables()
+        throws
+    {
         var settings = try #require(try Self.read(["OTEL_TRACES_EXPORTER": "otlp"]).settings)
         #expect((settings.host, settings.port, settings.path) == ("localhost", 4_318, "/v1/traces"))
         #expect(settings.sampler == TraceSampler(share: 1, heedsParent: true))
@@ -198,7 +200,8 @@ import Testing
         #expect(!resource.contains { $0.hasSuffix("overruled") || $0.hasSuffix("martlet") })
     }
 
-    @Test("the variable for traces alone wins, and stands as it is") func tracesEndpoint() throws {
+    @Test("the traces endpoint overrides the general one and is used verbatim")
+    func tracesEndpoint() throws {
         let settings = try #require(
             try Self.read([
                 "OTEL_EXPORTER_OTLP_ENDPOINT": "http://a:1",
@@ -207,7 +210,8 @@ import Testing
         #expect((settings.host, settings.port, settings.path) == ("::1", 2, "/in"))
     }
 
-    @Test("https:// means port 443, and takes the specification's files") func secured() throws {
+    @Test("an https:// endpoint defaults to port 443 and uses the OTLP certificate variables")
+    func secured() throws {
         let read = try Self.read([
             "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "https://a/in",
             "OTEL_EXPORTER_OTLP_CERTIFICATE": "ca.pem", "OTEL_EXPORTER_OTLP_CLIENT_KEY": "me.key",
@@ -215,10 +219,10 @@ import Testing
         let settings = try #require(read.settings)
         #expect((settings.host, settings.port, settings.path) == ("a", 443, "/in"))
         #expect(settings.tls?.authorities?.path == "ca.pem" && settings.tls?.verifiesPeer == true)
-        #expect(read.notes.count == 1 && read.notes[0].contains("belong together"))
+        #expect(read.notes.count == 1 && read.notes[0].contains("set both the client certificate"))
     }
 
-    @Test("etcd's flags trace as well, and its port for gRPC is understood") func flags() throws {
+    @Test("etcd's flags enable tracing, and the gRPC port 4317 becomes 4318") func flags() throws {
         let settings = try #require(
             try Self.read(
                 [:],
@@ -233,15 +237,15 @@ import Testing
     }
 
     @Test(
-        "what can't be understood is told, and keeps no member from starting",
+        "an invalid trace setting produces a warning and does not prevent the startup",
         arguments: [
             ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:x", "the port is no number"),
-            ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "http/protobuf or http/json"),
-            ("OTEL_EXPORTER_OTLP_HEADERS", "secret", "isn't of the form name=value"),
+            ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "http/protobuf and http/json"),
+            ("OTEL_EXPORTER_OTLP_HEADERS", "secret", "is not of the form name=value"),
             ("OTEL_TRACES_SAMPLER", "jaeger_remote", "unknown"),
             ("OTEL_BSP_MAX_QUEUE_SIZE", "0", "from 1 to 1000000"),
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s", "milliseconds"),
-            ("OTEL_TRACES_EXPORTER", "zipkin", "otlp only"),
+            ("OTEL_TRACES_EXPORTER", "zipkin", "only otlp is supported"),
         ]) func notes(_ name: String, _ value: String, _ reason: String) throws
     {
         let variables = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "http://c:1", name: value]
@@ -252,7 +256,7 @@ import Testing
         #expect(!notes.joined().contains("secret"))
     }
 
-    @Test("a collector may refuse spans") func rejected() {
+    @Test("the number of rejected spans is read from the collector's response") func rejected() {
         func count(_ text: String) -> UInt64 {
             CollectorAnswer.rejectedSpans(Array(text.utf8), .json)
         }

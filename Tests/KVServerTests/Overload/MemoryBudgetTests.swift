@@ -37,7 +37,7 @@ final class MemoryBudgetTests {
 
     private func pass(_ time: TimeAmount) { loop.advanceTime(by: time) }
 
-    @Test("under pressure the heaviest connection is not read from, until its requests end")
+    @Test("under pressure, reading from the heaviest connection pauses until its requests end")
     func requests() {
         let ((greedy, greedyAccount), (modest, modestAccount)) = (connect(), connect())
         greedyAccount.chargeRequest(7 * Self.mebibyte)
@@ -52,7 +52,7 @@ final class MemoryBudgetTests {
         #expect(!budget.isUnderPressure && budget.usedBytes == 100_000)
     }
 
-    @Test("a client that does not read is not served, but its window updates are read")
+    @Test("a client that stops reading is not served, but its window updates are still read")
     func responses() {
         let (connection, account) = connect(unsent: 9 * Self.mebibyte)
         account.chargeRequest(Self.mebibyte)
@@ -67,7 +67,7 @@ final class MemoryBudgetTests {
         #expect(pausedClients.isEmpty && !isFullForReplica && budget.usedBytes == 0)
     }
 
-    @Test("a full budget closes the heaviest stalled connections, and none that reads")
+    @Test("a full budget closes the heaviest stalled connections, but none that makes progress")
     func eviction() {
         let (reading, _) = connect(unsent: 7 * Self.mebibyte)
         let stalled = [6, 2, 2].map { connect(unsent: $0 * Self.mebibyte).0 }
@@ -81,7 +81,7 @@ final class MemoryBudgetTests {
         #expect(!isFullForReplica && budget.evictionCount == 1)
     }
 
-    @Test("uploads that fill the budget together finish a few at a time")
+    @Test("partial requests that together fill the budget finish a few at a time")
     func uploads() {
         var open = (0..<40).map { _ in connect(partial: Self.mebibyte / 2) }
         for _ in 0..<40 {
@@ -97,7 +97,7 @@ final class MemoryBudgetTests {
         #expect(open.isEmpty && budget.evictionCount == 0)
     }
 
-    @Test("connections that renew leases are never paused, and are rejected beyond their quarter")
+    @Test("renewing connections are never paused, but are rejected beyond a quarter of the budget")
     func renewals() {
         let crowd = (0..<40).map { _ in connect(partial: Self.mebibyte / 2) }
         let renewing = (0..<5).map { _ in connect() }
@@ -115,7 +115,7 @@ final class MemoryBudgetTests {
         #expect(renewing.allSatisfy { !$0.0.isRejecting })
     }
 
-    @Test("open responses wait for unsent bytes, but never for requests or reservations")
+    @Test("responses in progress wait for unsent bytes, but never for requests or reservations")
     func output() {
         let (connection, account) = connect()
         account.reserve(16 * Self.mebibyte)
@@ -128,7 +128,7 @@ final class MemoryBudgetTests {
         #expect(budget.isFull && budget.allowsOutput)
     }
 
-    @Test("the usage table replaces idle rows, and merges clients beyond its size")
+    @Test("a full usage table replaces idle rows, and merges further clients into one row")
     func usageTable() throws {
         let table = UsageTable(loop: loop)
         let address = try SocketAddress(ipAddress: "127.0.0.1", port: 1)
@@ -149,7 +149,7 @@ final class MemoryBudgetTests {
     }
 }
 
-/// A connection whose buffers the test sets.
+/// A stub connection whose buffer sizes the test sets.
 private final class BufferingConnection: ClientConnection {
     var bufferedBytes: (unsent: Int, partial: Int) = (0, 0)
     var isReadingPaused = false

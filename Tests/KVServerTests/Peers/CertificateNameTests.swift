@@ -10,8 +10,8 @@ import Testing
 @testable import KVServer
 @testable import SecureTransport
 
-/// What is known of a client by its certificate, on both ways that calls come.
-@Suite("The name in a client's certificate", .needs(.curl, .openssl), .serialized)
+/// Checks that a client certificate's common name reaches the handlers over HTTP/1.1 and gRPC.
+@Suite("The common name of a client certificate", .needs(.curl, .openssl), .serialized)
 final class CertificateNameTests {
     private let authority: TestAuthority
     private let loop = SocketLoop()
@@ -20,7 +20,7 @@ final class CertificateNameTests {
 
     deinit { loop.shutdownGracefully { _ in } }
 
-    /// Serves on loopback; returns the port.
+    /// Starts a TLS server on loopback and returns its port.
     private func listen(verifiesPeer: Bool) throws -> Int {
         let own = try authority.issue("server")
         var options = TLSOptions()
@@ -60,7 +60,8 @@ final class CertificateNameTests {
         return port
     }
 
-    /// What the server calls a client that shows this certificate.
+    /// Returns the names that the server sees for this client certificate, over HTTP/1.1 and
+    /// HTTP/2.
     private func names(_ port: Int, _ pair: TestAuthority.Pair?) throws -> [String] {
         try ["--http1.1", "--http2-prior-knowledge"].map { version in
             let answer = try run(
@@ -73,7 +74,7 @@ final class CertificateNameTests {
         }
     }
 
-    @Test("is there when the certificate was verified, and only then")
+    @Test("the common name is available only if the certificate was verified")
     func names() throws {
         let alice = try authority.issue("alice", hosts: "")
         #expect(try names(try listen(verifiesPeer: true), alice) == ["alice", "alice"])
@@ -83,7 +84,7 @@ final class CertificateNameTests {
     }
 }
 
-/// Refuses every request, with the name that was known when the connection began.
+/// Rejects every request, using the connection's certificate name as the error message.
 private final class NamingService: GRPCService {
     func connectionOpened(_ connection: GRPCServerConnection) {
         connection.attachment = Name(connection.certificateName)

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Replication lag")
 struct ReplicationLagTests {
-    @Test("a dead peer's lag keeps growing, and does not blur that of a live one")
+    @Test("a dead peer's lag keeps growing without reducing the precision of a live peer's lag")
     func deadPeer() {
         var lag = ReplicationLag()
         for step in UInt64(1)...5_000 {

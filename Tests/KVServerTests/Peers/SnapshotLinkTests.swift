@@ -13,7 +13,7 @@ import Testing
 @testable import KVServer
 @testable import Replica
 
-/// The connections that carry snapshots, with the other side played by the test.
+/// Tests the sender and receiver of snapshot transfers against a fake peer.
 @Suite("Snapshot links", .serialized)
 struct SnapshotLinkTests {
     private static let patience = TimeAmount.milliseconds(400)
@@ -52,7 +52,7 @@ struct SnapshotLinkTests {
         case never
     }
 
-    /// A peer that says welcome; then it reads on or doesn't, and acknowledges or doesn't.
+    /// Starts a fake receiver that accepts the hello, then reads and acknowledges as specified.
     private func peer(reads reading: Reading, acknowledges: Bool) async throws -> any Channel {
         try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelOption(
@@ -97,7 +97,7 @@ struct SnapshotLinkTests {
             .bind(host: "127.0.0.1", port: 0).get()
     }
 
-    /// Sends a file of so many bytes; returns the outcome and how long it took.
+    /// Sends a snapshot file of this size, and returns the outcome and the elapsed time.
     private func send(
         byteCount: Int, to peer: any Channel, patience: TimeAmount = Self.patience
     ) async throws -> (delivery: SnapshotDelivery, time: Duration) {
@@ -116,7 +116,7 @@ struct SnapshotLinkTests {
         return (delivery, ContinuousClock.now - start)
     }
 
-    @Test("a sender is done when the peer says that the snapshot is durable")
+    @Test("a transfer succeeds when the peer confirms that the snapshot is durable")
     func sent() async throws {
         defer { end() }
         let peer = try await peer(reads: .atOnce, acknowledges: true)
@@ -125,30 +125,30 @@ struct SnapshotLinkTests {
         try await peer.close()
     }
 
-    @Test("a sender gives up on a peer that reads and then says nothing")
+    @Test("a transfer times out if the peer reads the snapshot but never confirms it")
     func silent() async throws {
         defer { end() }
         let peer = try await peer(reads: .atOnce, acknowledges: false)
         let result = try await send(byteCount: 1_000, to: peer)
-        #expect(result.delivery == .failed("it took nothing for 0.4 s"))
+        #expect(result.delivery == .failed("the transfer made no progress for 0.4 s"))
         #expect(result.time >= .milliseconds(400))
         #expect(result.time < .seconds(5))
         try await peer.close()
     }
 
-    @Test("a sender gives up on a peer that stops reading")
+    @Test("a transfer times out if the peer stops reading")
     func stalled() async throws {
         defer { end() }
         let peer = try await peer(reads: .never, acknowledges: false)
-        // Far more than the sockets between them hold.
+        // This is far more than the socket buffers can hold.
         let result = try await send(byteCount: 64 << 20, to: peer)
-        #expect(result.delivery == .failed("it took nothing for 0.4 s"))
+        #expect(result.delivery == .failed("the transfer made no progress for 0.4 s"))
         #expect(result.time >= .milliseconds(400))
         #expect(result.time < .seconds(20))
         try await peer.close()
     }
 
-    @Test("a sender waits for a peer whose disk is busy longer than a main link would wait")
+    @Test("a transfer tolerates a pause that would time out a main peer link")
     func pausing() async throws {
         defer { end() }
         let peer = try await peer(reads: .after(.seconds(7)), acknowledges: true)
@@ -160,7 +160,7 @@ struct SnapshotLinkTests {
 
     // MARK: - The receiving side
 
-    /// A connection as a sender makes one: it says hello and tells when it was welcomed, closed.
+    /// Opens a snapshot connection as a sender does, and reports when it is accepted and closed.
     private func connect(
         port: Int, welcomed: EventLoopPromise<Void>, closed: EventLoopPromise<Void>
     ) async throws -> SocketChannel {
@@ -188,7 +188,7 @@ struct SnapshotLinkTests {
         try await loop.submit { channel.isActive }.get()
     }
 
-    @Test("a newer snapshot replaces one that is being received, whose sender may be gone")
+    @Test("a new incoming snapshot replaces the one being received")
     func replaced() async throws {
         defer { end() }
         let port = try Ports.free(1)[0]

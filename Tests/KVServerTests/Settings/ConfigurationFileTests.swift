@@ -2,7 +2,8 @@ import Testing
 
 @testable import KVServer
 
-/// etcd's files, as people write and save them.
+/// Tests configuration files in etcd's format, with the variations that operators and editors
+/// produce.
 @Suite("A server's configuration file")
 struct ConfigurationFileTests {
     private func settings(_ text: String) throws -> GivenSettings {
@@ -34,7 +35,7 @@ struct ConfigurationFileTests {
         """
 
     @Test(
-        "the same settings, however they were saved",
+        "different encodings and YAML styles produce the same settings",
         arguments: [
             sample, "\u{feff}" + sample, sample.replacing("\n", with: "\r\n"),
             sample.replacing("50\n", with: "\"50\"\n"), "---\n" + sample + "\n...\n",
@@ -88,7 +89,7 @@ struct ConfigurationFileTests {
         #expect(zeros.replica.watchProgressMicroseconds == 600_000_000)
     }
 
-    @Test("UTF-16, which Windows calls Unicode")
+    @Test("a file in UTF-16, as Windows editors save it, is accepted")
     func wide() throws {
         let bytes = "\u{feff}name: n1\r\n".utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
         let settings = try ConfigurationFile.settings(in: bytes, called: "m.yaml")
@@ -96,36 +97,36 @@ struct ConfigurationFileTests {
     }
 
     @Test(
-        "what is wrong, where, and what to do",
+        "an invalid file is rejected with the line, the cause and the remedy",
         arguments: [
-            ("name: a\ndata_dir: /x", "m.yaml:2: there is no setting data_dir; is it data-dir?"),
-            ("name: a\nlisten-urls-for-all: x", "m.yaml:2: there is no setting"),
-            ("name: a\nname: b", "m.yaml:2: name stands in line 1 already"),
+            ("name: a\ndata_dir: /x", "m.yaml:2: unknown setting data_dir; try data-dir"),
+            ("name: a\nlisten-urls-for-all: x", "m.yaml:2: unknown setting"),
+            ("name: a\nname: b", "m.yaml:2: name is already set in line 1"),
             ("name: a\n\tdata-dir: b", "m.yaml:2: the line begins with a tab"),
             ("client-transport-security:\n\tcert-file: b", "m.yaml:2: the line begins with a tab"),
-            ("name:a", "a space behind the colon"),
-            ("ETCD_NAME=a\nETCD_DATA_DIR=b", "is no setting"),
+            ("name:a", "a space after the colon"),
+            ("ETCD_NAME=a\nETCD_DATA_DIR=b", "is not a setting"),
             ("- name: a", "a list instead of settings"),
             ("name: [a, b]", "m.yaml:1: name is a list"),
-            ("name:\n  first: a", "m.yaml:1: name is no group"),
+            ("name:\n  first: a", "m.yaml:1: name is not a section"),
             ("name: a\n---\nname: b", "m.yaml:2: a second document"),
             ("name: &a x\ndata-dir: *a", "m.yaml:2: references to other places"),
             ("heartbeat-interval: 1,000", "m.yaml:1: heartbeat-interval is \"1,000\""),
-            ("heartbeat-interval: 100ms", "write a whole number"),
+            ("heartbeat-interval: 100ms", "use an integer"),
             ("listen-client-urls: unix://a:1", "m.yaml:1: listen-client-urls has"),
             (
                 "client-transport-security:\n  cert-file: /a",
-                "m.yaml:2: cert-file is given, but not --key-file"
+                "m.yaml:2: cert-file is set without --key-file"
             ),
             (
                 "peer-transport-security:\n  cert-file: /a",
-                "m.yaml:2: cert-file is given, but not --peer-key-file"
+                "m.yaml:2: cert-file is set without --peer-key-file"
             ),
             (" \n", "m.yaml: the file is empty"),
-            ("config-file: b", "a file can't name another one"),
+            ("config-file: b", "config-file cannot be set in a file"),
             (
                 "max-learners: 1\nexperimental-max-learners: 1",
-                "means the same as m.yaml:1: max-learners"
+                "duplicates m.yaml:1: max-learners"
             ),
         ])
     func complaints(text: String, expected: String) throws {
@@ -133,7 +134,7 @@ struct ConfigurationFileTests {
         #expect(refusal.contains(expected), "\(refusal)")
     }
 
-    @Test("bytes of another code page are named by their line")
+    @Test("invalid UTF-8 is reported with its line number")
     func codePage() throws {
         let bytes = Array("name: a\n# gr".utf8) + [0xfc, 0xdf] + Array("e\n".utf8)
         let error = #expect(throws: StartupError.self) {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import KVServer
 
-/// Settings as kvserver reads them.
+/// Parses arguments and environment variables as kvserver does.
 private func given(
     _ arguments: [String], _ environment: [String: String] = [:]
 ) throws -> GivenSettings {
@@ -17,7 +17,7 @@ private func configuration(
     try ServerConfiguration(try given(arguments, environment))
 }
 
-/// What somebody gets to read whose settings are wrong.
+/// Returns the error message for settings that must be rejected.
 private func refusal(
     _ arguments: [String], _ environment: [String: String] = [:]
 ) throws -> String {
@@ -28,7 +28,7 @@ private func refusal(
 
 @Suite("A server's flags and variables")
 struct ServerSettingsTests {
-    @Test("the documentation lists what there is")
+    @Test("docs/reference/settings.md matches the flag table")
     func page() throws {
         let root = Repository.root
         let file = root.appendingPathComponent("docs/reference/settings.md")
@@ -40,11 +40,11 @@ struct ServerSettingsTests {
         } else {
             #expect(
                 page[beginning.lowerBound...] == SettingsPage.text,
-                "to write it anew, run this test with MARTLET_UPDATE_SETTINGS=1")
+                "to regenerate it, run this test with MARTLET_UPDATE_SETTINGS=1")
         }
     }
 
-    @Test("every name is there once, and every default fits its kind")
+    @Test("flag names are unique, and every default is valid for its type")
     func table() throws {
         #expect(Set(FlagTable.names).count == FlagTable.names.count)
         for flag in FlagTable.all {
@@ -56,7 +56,7 @@ struct ServerSettingsTests {
         }
     }
 
-    @Test("a flag wins over MARTLET_…, that over ETCD_…, and an empty variable is none")
+    @Test("a flag overrides MARTLET_…, which overrides ETCD_…, and an empty variable is ignored")
     func order() throws {
         let environment = [
             "ETCD_NAME": "etcd", "MARTLET_NAME": "martlet", "ETCD_DATA_DIR": " \"/data\"\r",
@@ -75,7 +75,7 @@ struct ServerSettingsTests {
     }
 
     @Test(
-        "flags are read as Go reads them",
+        "flags are parsed with Go's syntax",
         arguments: [
             ["--name", "a"], ["-name", "a"], ["--name=a"], ["-name=a"], ["--name=b", "--name=a"],
             ["--pre-vote", "--name", "a"], ["--pre-vote=false", "--name=a"],
@@ -86,19 +86,19 @@ struct ServerSettingsTests {
         #expect(configuration.name == "a" && configuration.replica.maxTxnOperations == 128)
     }
 
-    @Test("what nobody knows is refused with the name that may be meant")
+    @Test("an unknown or malformed flag is rejected with a suggestion")
     func slips() throws {
-        #expect(try refusal(["--datadir", "/x"]).contains("is it --data-dir?"))
-        #expect(try refusal(["--listen-cleint-urls=x"]).contains("is it --listen-client-urls?"))
+        #expect(try refusal(["--datadir", "/x"]).contains("try --data-dir"))
+        #expect(try refusal(["--listen-cleint-urls=x"]).contains("try --listen-client-urls"))
         #expect(try refusal(["--name"]).contains("--name has no value"))
         #expect(try refusal(["--name", "--data-dir", "/x"]).contains("--name has no value"))
         #expect(try refusal(["--pre-vote", "false"]).contains("write --pre-vote=false"))
-        #expect(try refusal(["serve"]).contains("is no command"))
+        #expect(try refusal(["serve"]).contains("is neither a command"))
         #expect(try refusal(["--initial-cluster", ""]).contains("is empty"))
         #expect(try refusal(["--quota-backend-bytes=8GiB"]).contains("a unit: 8589934592"))
     }
 
-    @Test("variables that no flag belongs to are known by name")
+    @Test("unknown environment variables are reported, with the closest known name")
     func unknown() throws {
         let environment = [
             "ETCD_NAME": "a", "ETCD_DATADIR": "/x", "ETCD_OPTIONS": "",
@@ -109,12 +109,12 @@ struct ServerSettingsTests {
         ]
         #expect(
             try given([], environment).unknownVariables == [
-                "ETCD_DATADIR (is it ETCD_DATA_DIR?)", "ETCD_UNSUPPORTED_ARCH",
-                "MARTLET_NAMES (is it MARTLET_NAME?)", "etcd_wal_dir (is it ETCD_WAL_DIR?)",
+                "ETCD_DATADIR (try ETCD_DATA_DIR)", "ETCD_UNSUPPORTED_ARCH",
+                "MARTLET_NAMES (try MARTLET_NAME)", "etcd_wal_dir (try ETCD_WAL_DIR)",
             ])
     }
 
-    @Test("a value that makes no sense is refused by the name of its variable")
+    @Test("the error for an invalid value names its environment variable")
     func complaints() throws {
         #expect(
             try refusal([], ["ETCD_HEARTBEAT_INTERVAL": "fast"]).hasPrefix(
@@ -125,19 +125,19 @@ struct ServerSettingsTests {
     }
 
     @Test(
-        "nobody serves unprotected who asked for protection",
+        "an unsupported security setting is rejected rather than ignored",
         arguments: ["--host-whitelist=a"])
     func protection(flag: String) throws {
-        #expect(try refusal([flag]).contains("can't be honoured"))
+        #expect(try refusal([flag]).contains("is not supported"))
         let name = String(flag.dropFirst(2).prefix { $0 != "=" })
         let value = flag.split(separator: "=").dropFirst().first.map(String.init) ?? "true"
         let variable = "ETCD_" + name.uppercased().replacing("-", with: "_")
         #expect(try refusal([], [variable: value]).contains(variable))
-        // That there is none is what everybody has who says nothing.
+        // An empty value is the same as the default, so it is accepted.
         _ = try configuration(["--\(name)="])
     }
 
-    @Test("what has no effect says why, unless it is so anyway")
+    @Test("an ignored setting produces a warning unless it has its default value")
     func notes() throws {
         let notes = try given(["--enable-v2", "--max-wals=5", "--backend-batch-limit=10"]).notes
         #expect(notes.count == 2)
@@ -145,7 +145,7 @@ struct ServerSettingsTests {
         #expect(notes.contains { $0.hasPrefix("--backend-batch-limit has no effect: there is no") })
     }
 
-    @Test("an address to listen on everywhere is none to connect to")
+    @Test("advertising a wildcard address produces a warning")
     func everywhere() throws {
         let listen = "--listen-client-urls=http://0.0.0.0:1"
         #expect(try configuration([listen]).notes.first?.contains("http://0.0.0.0:1") == true)
@@ -153,7 +153,7 @@ struct ServerSettingsTests {
     }
 
     @Test(
-        "history is kept for a time or for a number of revisions",
+        "auto-compaction retention is a duration or a number of revisions",
         arguments: [
             (nil, "0", nil), ("periodic", "0h", nil),
             (nil, "1", .periodic(microseconds: 3_600_000_000)),
@@ -170,14 +170,14 @@ struct ServerSettingsTests {
     }
 
     @Test(
-        "a retention that nobody can mean is refused",
+        "an invalid auto-compaction retention is rejected",
         arguments: [["1.5"], ["-1"], ["-1h"], ["soon"], ["1h", "--auto-compaction-mode=revision"]])
     func badRetention(arguments: [String]) throws {
         let text = try refusal(["--auto-compaction-retention"] + arguments)
         #expect(text.contains("--auto-compaction-retention is"))
     }
 
-    @Test("sizes and counts mean what etcd means by them")
+    @Test("zero and negative values of the quota and snapshot count have etcd's meaning")
     func numbers() throws {
         let usual = try configuration(["--quota-backend-bytes=0", "--snapshot-count=0"]).replica
         #expect(usual.store.quotaBytes == 2 << 30 && usual.snapshotEntries == .max)
@@ -188,7 +188,7 @@ struct ServerSettingsTests {
     }
 
     @Test(
-        "a URL that was ever accepted keeps its text, which member ids are made from",
+        "the canonical form of a URL is stable, because member IDs are derived from it",
         arguments: [
             ("http://Node1:2380", "http://Node1:2380"), ("http://a:2380/", "http://a:2380"),
             ("http://a:+2380", "http://a:2380"), ("http://::1:2380", "http://[::1]:2380"),
@@ -198,7 +198,7 @@ struct ServerSettingsTests {
         #expect(try Endpoint(text, flag: "--x").description == normal)
     }
 
-    @Test("lists of members as people type them name the same members")
+    @Test("spacing, quotes and scheme case in --initial-cluster do not change the IDs")
     func members() throws {
         let plain = try configuration([
             "--name", "n1", "--initial-cluster", "n1=http://Node1:2380,n2=http://b:2380",
@@ -209,19 +209,20 @@ struct ServerSettingsTests {
             "--initial-advertise-peer-urls", "node1:2380 ",
         ])
         #expect(typed.initialClusterID == plain.initialClusterID)
-        // As the release before this parser computed it.
+        // The member ID must match the one that earlier releases computed.
         #expect(plain.initialMemberID == Self.releasedMemberID)
     }
 
-    /// SHA-1 of "http://Node1:2380martlet-cluster", first eight bytes.
+    /// The first eight bytes of the SHA-1 of "http://Node1:2380martlet-cluster".
     private static let releasedMemberID: UInt64 = 0x6f28_7e4f_0a43_e8df
 }
 
-/// As for `kvctl`: units and containers carry these flags, and none may go.
-@Suite("Server flags that were released")
+/// Released flags must keep working, because systemd units and containers use them. `kvctl` has the
+/// same rule.
+@Suite("Released server flags")
 struct ReleasedServerFlagsTests {
     @Test(
-        "are still understood",
+        "every released flag is still accepted",
         arguments: [
             "--name=a", "--data-dir=/x", "--listen-client-urls=http://a:1",
             "--advertise-client-urls=http://a:1", "--listen-peer-urls=http://a:1",

@@ -5,7 +5,7 @@ import Testing
 @testable import KVServer
 @testable import SecureTransport
 
-@Suite("Settings of TLS")
+@Suite("TLS settings")
 struct TLSSettingsTests {
     private func settings(_ arguments: [String]) throws -> TLSSettings {
         try ServerConfiguration(
@@ -16,53 +16,53 @@ struct TLSSettingsTests {
     private static let pair = ["--cert-file=c", "--key-file=k"]
     private static let peerPair = ["--peer-cert-file=c", "--peer-key-file=k"]
 
-    @Test("without a certificate there is no TLS, and nothing of it is made")
+    @Test("TLS is disabled when no certificate is configured")
     func none() throws {
         let tls = try settings([])
         #expect(tls.clients == nil && tls.members == nil && tls.dialing == nil)
     }
 
-    @Test("as in etcd, an authority's file alone makes certificates a duty")
+    @Test("as in etcd, a CA file alone makes client certificates mandatory")
     func demands() throws {
         #expect(try settings(Self.pair).clients?.verifiesPeer == false)
         #expect(try settings(Self.pair + ["--trusted-ca-file=a"]).clients?.verifiesPeer == true)
         let open = try settings(Self.pair + ["--client-cert-auth"])
         #expect(open.clients?.verifiesPeer == true)
-        #expect(open.notes.first?.contains("every authority that this machine trusts") == true)
-        #expect(open.notes.last?.contains("takes connections without TLS, too") == true)
+        #expect(open.notes.first?.contains("every CA that this machine trusts") == true)
+        #expect(open.notes.last?.contains("also accepts plaintext connections") == true)
         let closed = try settings(
             Self.pair + ["--trusted-ca-file=a", "--listen-client-urls=https://a:1"])
         #expect(closed.notes.isEmpty)
-        // Whoever connects to a member always wants to know who it is.
+        // Outbound peer connections always verify the peer's certificate.
         let members = try settings(Self.peerPair)
         #expect(members.members?.verifiesPeer == false && members.dialing?.verifiesPeer == true)
     }
 
     @Test(
-        "what would protect less than it says is refused",
+        "incomplete or contradictory TLS settings are rejected",
         arguments: [
-            (["--cert-file=c"], "--cert-file is given, but not --key-file"),
-            (["--peer-key-file=k"], "--peer-key-file is given, but not --peer-cert-file"),
-            (["--trusted-ca-file=a"], "--trusted-ca-file asks for certificates, which takes TLS"),
-            (["--client-cert-auth"], "asks for certificates, which takes TLS"),
-            (pair + ["--client-crl-file=r"], "--client-crl-file has nothing to judge"),
+            (["--cert-file=c"], "--cert-file is set without --key-file"),
+            (["--peer-key-file=k"], "--peer-key-file is set without --peer-cert-file"),
+            (["--trusted-ca-file=a"], "--trusted-ca-file requires TLS to verify certificates"),
+            (["--client-cert-auth"], "requires TLS to verify certificates"),
+            (pair + ["--client-crl-file=r"], "--client-crl-file has no effect: certificates"),
             (
                 pair + ["--client-cert-allowed-hostname=a"],
-                "--client-cert-allowed-hostname has nothing to judge"
+                "--client-cert-allowed-hostname has no effect: certificates"
             ),
             (
                 peerPair + ["--peer-cert-allowed-cn=a"],
-                "--peer-cert-allowed-cn has nothing to judge"
+                "--peer-cert-allowed-cn has no effect: certificates"
             ),
             (
                 peerPair + ["--peer-cert-allowed-cn=a", "--peer-cert-allowed-hostname=b"],
-                "exclude each other"
+                "are mutually exclusive"
             ),
             (
                 ["--peer-auto-tls", "--peer-client-cert-auth"],
-                "--peer-auto-tls makes certificates that nobody can verify"
+                "--peer-auto-tls generates unverifiable certificates"
             ),
-            (peerPair + ["--peer-client-cert-file=c"], "belong together"),
+            (peerPair + ["--peer-client-cert-file=c"], "set both or neither"),
             (["--listen-peer-urls=https://a:1"], "https://a:1 needs a certificate"),
             (["--listen-metrics-urls=https://a:1"], "https://a:1 needs a certificate"),
             (
@@ -72,14 +72,14 @@ struct TLSSettingsTests {
             (["--tls-min-version=TLS1.1"] + pair, "use TLS1.2 or TLS1.3"),
             (
                 ["--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA265"] + pair,
-                "is it TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256?"
+                "try TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
             ),
-            (["--cipher-suites=RC4"] + pair, "isn't known here"),
+            (["--cipher-suites=RC4"] + pair, "unknown cipher suite"),
             (
                 [
                     "--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
                     "--tls-min-version=TLS1.3",
-                ] + pair, "has ciphers for TLS 1.2"
+                ] + pair, "lists TLS 1.2 suites"
             ),
             (["--auto-tls", "--self-signed-cert-validity=0"], "choose 1 to 100"),
             (pair + ["--client-cert-allowed-hostname="], "is empty"),
@@ -90,7 +90,7 @@ struct TLSSettingsTests {
         #expect(error?.description.contains(text) == true, "\(error?.description ?? "")")
     }
 
-    @Test("two URLs of one address are one too many, whatever their schemes")
+    @Test("client and peer URLs with the same address are rejected, whatever their schemes")
     func oneAddress() {
         let error = #expect(throws: StartupError.self) {
             try settings(
@@ -98,10 +98,10 @@ struct TLSSettingsTests {
                     "--listen-client-urls=http://a:1", "--listen-peer-urls=https://a:1",
                 ])
         }
-        #expect(error?.description.contains("give each a port of its own") == true)
+        #expect(error?.description.contains("use a different port for each") == true)
     }
 
-    @Test("the versions and ciphers that were chosen, for clients and members")
+    @Test("the configured TLS versions and cipher suites apply to clients and peers")
     func versions() throws {
         let tls = try settings(
             Self.pair + Self.peerPair + [
@@ -115,7 +115,7 @@ struct TLSSettingsTests {
     }
 }
 
-@Suite("Files of TLS")
+@Suite("TLS files")
 struct TLSFileTests {
     private func source(_ pair: TestAuthority.Pair, ca: String? = nil) throws -> TLSSource {
         var options = TLSOptions()
@@ -132,7 +132,7 @@ struct TLSFileTests {
         return error?.description ?? ""
     }
 
-    @Test("a file that can't be used is named, with what is wrong and what to do", .needs(.openssl))
+    @Test("the error for an unusable TLS file names the file, cause and remedy", .needs(.openssl))
     func complaints() throws {
         let authority = try TestAuthority()
         let pair = try authority.issue("one")
@@ -142,17 +142,17 @@ struct TLSFileTests {
         }
         let mixed = with(key: other.key)
         #expect(
-            mixed.hasPrefix("the key in --key-file \(other.key) doesn't belong to the certificate"))
+            mixed.hasPrefix("the key in --key-file \(other.key) does not match the certificate"))
         #expect(mixed.contains("\"CN=one\" (serial "))
-        #expect(with("/nowhere").contains("--cert-file /nowhere can't be read: No such file"))
+        #expect(with("/nowhere").contains("cannot read --cert-file /nowhere: No such file"))
         #expect(with(authority.folder.path).contains("Is a directory"))
-        #expect(with(pair.key).contains("has no certificate, but \"PRIVATE KEY\""))
+        #expect(with(pair.key).contains("has no certificate, only \"PRIVATE KEY\""))
         #expect(with(key: pair.certificate).contains("has no private key"))
         try authority.write("", "empty")
-        #expect(with(authority.path("empty")).contains("has no certificate; name a file in PEM"))
+        #expect(with(authority.path("empty")).contains("has no certificate; use a PEM file"))
         let text = try String(contentsOfFile: pair.certificate, encoding: .utf8)
         try authority.write(String(text.prefix(200)), "cut")
-        #expect(with(authority.path("cut")).contains("a damaged block \"CERTIFICATE\""))
+        #expect(with(authority.path("cut")).contains("a malformed PEM block \"CERTIFICATE\""))
         try authority.openssl([
             "pkey", "-in", pair.key, "-aes256", "-passout", "pass:x", "-out",
             authority.path("locked"),
@@ -161,7 +161,7 @@ struct TLSFileTests {
         #expect(complaint(pair, ca: pair.key).hasPrefix("--trusted-ca-file"))
     }
 
-    @Test("files are read however editors and openssl leave them", .needs(.openssl))
+    @Test("PEM files are accepted with the extras that editors and openssl add", .needs(.openssl))
     func forms() throws {
         let authority = try TestAuthority()
         let pair = try authority.issue("one")
@@ -174,7 +174,7 @@ struct TLSFileTests {
             try authority.write(form, "form\(number)")
             _ = try source(.init(certificate: authority.path("form\(number)"), key: pair.key))
         }
-        // With the curve's name in front, as `openssl ecparam -genkey` writes it.
+        // A key preceded by its curve parameters, as `openssl ecparam -genkey` writes it.
         try authority.openssl(["ec", "-in", pair.key, "-out", authority.path("old")])
         let key = try String(contentsOfFile: authority.path("old"), encoding: .utf8)
         try authority.write(
@@ -184,7 +184,7 @@ struct TLSFileTests {
     }
 
     @Test(
-        "files that change are read anew; while they can't be used, the former ones go on",
+        "changed files are reloaded, and the previous ones stay in use while they are unusable",
         .needs(.openssl))
     func reload() throws {
         let authority = try TestAuthority()
@@ -201,9 +201,9 @@ struct TLSFileTests {
         func name() -> String? { source.current.certificate?.subject.commonName }
         #expect(name() == "one" && told.isEmpty)
         #expect(rename(second.certificate, first.certificate) == 0)
-        // The key is still the first one's.
+        // The new certificate does not match the old key yet.
         #expect(name() == "one" && name() == "one")
-        #expect(told.count == 1 && told[0].contains("doesn't belong to"))
+        #expect(told.count == 1 && told[0].contains("does not match"))
         #expect(rename(second.key, first.key) == 0)
         #expect(name() == "two" && told.last == "CN=two" && told.count == 2)
     }

@@ -4,8 +4,8 @@ import Testing
 
 @testable import KVServer
 
-/// What an empty member makes of answers, without any process.
-@Suite("An empty member that asked all others")
+/// Tests an empty member's bootstrap decision from its peers' responses, without running processes.
+@Suite("The bootstrap decision of an empty member")
 struct FoundingRoundTests {
     private static let empty = JoinInquiry.Reply.answer(.founding(clusterID: 7, memberID: 2))
     private static let nothingKnown = JoinInquiry.Reply.answer(welcome(cluster: 7, member: 1))
@@ -24,7 +24,8 @@ struct FoundingRoundTests {
                     hasLeader: hasLeader)))
     }
 
-    /// Member 1 of cluster 7, called a, asks b with id 2 and c with id 3.
+    /// Returns the decision of member a (ID 1, cluster 7), given the replies of b (ID 2) and c (ID
+    /// 3).
     private func outcome(
         _ b: JoinInquiry.Reply, _ c: JoinInquiry.Reply? = nil, greeters: [JoinInquiry.Reply] = []
     ) -> String {
@@ -43,21 +44,21 @@ struct FoundingRoundTests {
         }
     }
 
-    @Test("begins when nobody has anything on record of it")
+    @Test("the member starts if no peer has a data directory on record for it")
     func begins() {
         #expect(outcome(Self.empty) == "begin")
         #expect(outcome(Self.nothingKnown, Self.nothingKnown) == "begin")
         #expect(outcome(Self.empty, Self.nothingKnown) == "begin")
     }
 
-    @Test("names who is missing, and why an answer doesn't count")
+    @Test("the member waits for a missing or mismatched peer, and names it in the reason")
     func waits() {
         let missing = outcome(.nothing, .nothing)
-        #expect(missing.contains("b (http://b:1), c (http://c:1) don't answer"), "\(missing)")
+        #expect(missing.contains("b (http://b:1), c (http://c:1) do not respond"), "\(missing)")
         #expect(missing.contains("--initial-cluster-wait=false"))
         #expect(
             outcome(Self.nothingKnown, .silence).contains("c (http://c:1) closes the connection"))
-        // It may have data, and know this member.
+        // A peer that closes the connection may have data and a record of this member.
         let old = outcome(.silence, .nothing)
         #expect(old.hasPrefix("must wait") && old.contains("as the first release does"), "\(old)")
         #expect(missing.hasPrefix("wait"))
@@ -70,27 +71,27 @@ struct FoundingRoundTests {
             #expect(text.contains("check --initial-cluster and --initial-cluster-token"), "\(text)")
         }
         let other = outcome(.answer(.founding(clusterID: 7, memberID: 3)))
-        #expect(other.contains("at the URL of b (http://b:1) answers member 3"), "\(other)")
+        #expect(other.contains("member, 3, responds at the URL of b (http://b:1)"), "\(other)")
     }
 
-    @Test("hears that its data is lost, and what mends that")
+    @Test("a lost data directory is detected and reported with its remedy")
     func lost() {
         let one = outcome(Self.taken(hasLeader: true), Self.nothingKnown)
         #expect(one.contains("replace the member: kvctl member replace a"), "\(one)")
         let leaderless = outcome(Self.taken(hasLeader: false), .nothing)
         #expect(leaderless.contains("replace the member: kvctl member replace a"), "\(leaderless)")
         let two = outcome(Self.empty, Self.taken(hasLeader: false))
-        #expect(two.contains("2 of 3 members have lost theirs"), "\(two)")
+        #expect(two.contains("2 of 3 members have lost their data"), "\(two)")
         #expect(two.contains("kvctl snapshot restore"))
     }
 
-    @Test("takes the place that it was given anew, whoever is behind")
+    @Test("a replaced member joins with its new ID, even if a peer has a stale record")
     func replaced() {
         let place = JoinInquiry.Reply.answer(Self.welcome(cluster: 7, member: 9))
         #expect(outcome(Self.taken(hasLeader: true), place) == "join as 9")
     }
 
-    @Test("listens to a stranger only if it speaks for this cluster, and has a leader")
+    @Test("an inbound peer's record counts only if it has this cluster's ID and a leader")
     func greeters() {
         let strangers = [
             Self.taken(hasLeader: false), Self.taken(hasLeader: true, cluster: 8), .nothing,
@@ -99,7 +100,7 @@ struct FoundingRoundTests {
         #expect(outcome(Self.empty, greeters: [Self.taken(hasLeader: true)]).hasPrefix("lost"))
     }
 
-    @Test("reads every answer as it was written")
+    @Test("every join response survives encoding and decoding, and truncation is detected")
     func coding() {
         let answers = [
             Self.welcome(cluster: 1, member: 2), .unknown(members: ["http://a:1"]),

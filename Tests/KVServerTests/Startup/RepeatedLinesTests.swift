@@ -4,9 +4,10 @@ import Testing
 
 @testable import KVServer
 
-@Suite("A message that comes a thousand times a second")
+@Suite("Rate limiting of repeated log lines")
 struct RepeatedLinesTests {
-    @Test("is written a few times, counted, and begins anew after the window") func repeated() {
+    @Test("a repeated line is logged a few times per window, and the rest are counted")
+    func repeated() {
         let told = Mutex<[String]>([])
         let lines = RepeatedLines { text, count in told.withLock { $0.append("\(text) \(count)") } }
         #expect((0..<1_000).filter { _ in lines.admits("again") }.count == RepeatedLines.shownCount)
@@ -16,7 +17,7 @@ struct RepeatedLinesTests {
         #expect(lines.admits("again"))
     }
 
-    @Test("many texts that differ in a number take bounded memory and room") func many() {
+    @Test("many distinct lines use bounded memory and bounded log output") func many() {
         let told = Mutex(0)
         let lines = RepeatedLines { _, count in told.withLock { $0 += count } }
         let shown = (0..<5_000).filter { lines.admits("entry \($0)") }.count

@@ -9,19 +9,19 @@ import Testing
 
 @testable import KVServer
 
-@Suite("The writer of the log")
+@Suite("The log writer")
 struct LogWriterTests {
     private static let segmentBytes = 1 << 20
     private static let batches = 400
 
-    /// Gives a writer one batch after the other, as the log does.
+    /// Submits batches to a writer one at a time, as the log does.
     ///
     /// `@unchecked Sendable`: used on its loop only.
     private final class Author: @unchecked Sendable {
         private let loop: SocketLoop
         private let writer: LogWriter
         private let whole: EventLoopPromise<[[UInt8]]>
-        /// Whether ticks of the clock are noted while a batch is under way.
+        /// Whether to update the modification time while a batch is in progress.
         private let looksAhead: Bool
         private var random = Seeded(seed: 11)
         private var segments = [[UInt8]](
@@ -45,7 +45,7 @@ struct LogWriterTests {
                 writer.close()
                 return whole.succeed(segments)
             }
-            // The second segment begins in the middle.
+            // Switch to the second segment halfway through.
             let segment = number < LogWriterTests.batches / 2 ? 0 : 1
             if number == LogWriterTests.batches / 2 { offset = 0 }
             number += 1
@@ -73,7 +73,7 @@ struct LogWriterTests {
             guard completion == DiskCompletion(operation: number, result: .success([])) else {
                 return whole.fail(WrongCompletion(completion: completion))
             }
-            // Now and then the clock ticks before the next one comes.
+            // Sometimes pause, so that the coarse clock ticks before the next batch.
             let pause = TimeAmount.milliseconds(Int64(random.below(8) == 0 ? 5 : 0))
             loop.scheduleTask(in: pause) { self.writeNext() }
         }
@@ -83,9 +83,9 @@ struct LogWriterTests {
         var completion: DiskCompletion
     }
 
-    /// In memory, too, where a file system may take no direct writes.
+    /// Also runs on /dev/shm, whose file system may not support direct writes.
     @Test(
-        "each batch reaches its place and completes in turn, whatever the clock does meanwhile",
+        "batches are written at their offsets and complete in order, across clock ticks",
         arguments: [NSTemporaryDirectory(), "/dev/shm/"], [false, true])
     func writes(parent: String, looksAhead: Bool) async throws {
         let directory = parent + "log-writer-\(UUID().uuidString)"
@@ -110,7 +110,7 @@ struct LogWriterTests {
         withExtendedLifetime(author) {}
     }
 
-    @Test("a batch that can't be written fails, and says of which file")
+    @Test("a batch that cannot be written fails with an error that names the file")
     func fails() async throws {
         let directory = NSTemporaryDirectory() + "log-writer-\(UUID().uuidString)"
         let loop = SocketLoop()
@@ -129,7 +129,7 @@ struct LogWriterTests {
         }.get()
         let completion = try await failed.futureResult.get()
         guard case .failure(let error) = completion.result else {
-            Issue.record("it was written to a directory that isn't there")
+            Issue.record("the write to a missing directory succeeded")
             return
         }
         #expect("\(error)".contains(directory + "/log"))

@@ -16,7 +16,7 @@ struct PosixDiskTests {
     }
 
     @Test(
-        "a removed file is gone, whatever its size, and its name is free",
+        "a file of any size can be removed, and its name reused",
         arguments: [false, true], [0, 1, 8 << 20, (8 << 20) + 1, 20 << 20])
     func remove(isBulk: Bool, byteCount: Int) throws {
         try withDirectory { directory in
@@ -32,7 +32,7 @@ struct PosixDiskTests {
         }
     }
 
-    @Test("a large file that a bulk disk removes is nowhere to be found under its name meanwhile")
+    @Test("a large file that is removed in steps never appears truncated under its name")
     func removedUnderAnotherName() throws {
         try withDirectory { directory in
             var disk = PosixDisk(directory: directory, isBulk: true)
@@ -48,7 +48,7 @@ struct PosixDiskTests {
         }
     }
 
-    @Test("a file is made of zeroes, in the place of one that has its name")
+    @Test("creating a file fills it with zeros and replaces an existing file")
     func create() throws {
         try withDirectory { directory in
             var disk = PosixDisk(directory: directory)
@@ -62,10 +62,10 @@ struct PosixDiskTests {
     }
 }
 
-/// Looks at a file's size all the time.
+/// Polls a file's size continuously.
 ///
-/// `@unchecked Sendable`: what changes is guarded by the lock, but for `partSeen`, which the watching
-/// thread alone changes and others read when it is done.
+/// `@unchecked Sendable`: the lock guards the mutable state, except `partSeen`, which only the
+/// polling thread writes and others read after it has finished.
 private final class Watched: @unchecked Sendable {
     private let file: String
     private let byteCount: Int
@@ -73,7 +73,7 @@ private final class Watched: @unchecked Sendable {
     private var isSeen = false
     private var isEnded = false
     private var isDone = false
-    /// A size that isn't the whole file's.
+    /// An observed size that differs from the file's full size, if any.
     private(set) var partSeen: Int?
 
     init(file: String, byteCount: Int) {

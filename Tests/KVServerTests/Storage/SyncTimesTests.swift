@@ -4,12 +4,12 @@ import Testing
 
 @testable import KVServer
 
-@Suite("How quick the log's disk is")
+@Suite("Sync latency of the log")
 struct SyncTimesTests {
     private static let batch = DiskOperation(id: 1, lane: .log, steps: [.sync(file: "log")])
     private static let start = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
 
-    /// Batches one after the other, each of so many milliseconds.
+    /// Records consecutive batches with these latencies in milliseconds.
     private func times(_ milliseconds: [Int64]) -> (SyncTimes, end: NIODeadline) {
         var times = SyncTimes()
         var now = Self.start
@@ -21,7 +21,7 @@ struct SyncTimesTests {
         return (times, now)
     }
 
-    @Test("one slow batch among many says nothing, a tenth of them does")
+    @Test("the 90th percentile ignores one slow batch in twenty, but not three")
     func percentile() {
         let (rare, end) = times([400] + Array(repeating: 2, count: 19))
         #expect(rare.microseconds(now: end) == 2_000)
@@ -30,7 +30,7 @@ struct SyncTimesTests {
         #expect(times([7]).0.microseconds(now: Self.start) == 7_000)
     }
 
-    @Test("what is long ago is forgotten, and no more than the last ones are kept")
+    @Test("samples expire after 30 s, and only the last 128 are retained")
     func recent() {
         let (times, end) = times([400])
         #expect(times.microseconds(now: end + .seconds(29)) == 400_000)
@@ -40,7 +40,7 @@ struct SyncTimesTests {
         #expect(many.microseconds(now: last) == 1_000)
     }
 
-    @Test("a disk that hangs shows before its batch ends; other work isn't counted")
+    @Test("a hung batch is reported before it ends, and operations without a sync are ignored")
     func hanging() {
         var (times, now) = times([2, 2])
         times.begin(Self.batch, at: now)

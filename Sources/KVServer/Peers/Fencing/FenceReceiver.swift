@@ -5,7 +5,7 @@ import Replica
 import ServiceProcess
 
 /// The superseded side of fencing. A fenced member keeps its data and its ports, so that it can
-/// tell clients and operators why it does not serve. Used on its loop only.
+/// report to clients and operators why it does not serve. Used on its loop only.
 final class FenceReceiver {
     private let clusterID: UInt64
     private let directory: String
@@ -26,7 +26,7 @@ final class FenceReceiver {
         self.logger = logger
     }
 
-    /// Applies the fence that the data directory holds, before the member starts.
+    /// Applies the fence stored in the data directory, before the member starts.
     func resume(_ fence: Fence) {
         isSaved = true
         enforce(fence)
@@ -42,7 +42,7 @@ final class FenceReceiver {
                 try fence.save(to: &disk)
                 isSaved = true
             } catch {
-                logger.error("the fence cannot be saved, and would not survive a restart: \(error)")
+                logger.error("cannot save the fence, so it would not survive a restart: \(error)")
                 return .notSaved
             }
         }

@@ -1,12 +1,12 @@
 import ByteCoding
 import Replica
 
-/// The response to a `Fence`, which travels on a peer connection of its own. Released versions
+/// The response to a `Fence`, which is sent on a separate peer connection. Releases without fencing
 /// close the connection instead.
 ///
 /// Layout: kind u8, then the fields.
 enum FenceResponse: Equatable, Sendable {
-    /// The fence is durable. These are the members that the sender knows.
+    /// The fence is durable. `members` is the membership of the sender's cluster.
     case fenced(members: [FencingPlan.Target])
     /// The sender is fenced until it restarts, because it could not save the fence.
     case notSaved
@@ -28,7 +28,7 @@ enum FenceResponse: Equatable, Sendable {
         return bytes
     }
 
-    /// Nil if the frame is no response.
+    /// Decodes a response. Returns nil if the frame is malformed.
     init?(_ frame: [UInt8]) {
         guard let response = try? frame[...].parsed(Self.read) else { return nil }
         self = response

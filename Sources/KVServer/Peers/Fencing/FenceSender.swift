@@ -5,12 +5,13 @@ import Logging
 import NIOCore
 import Replica
 
-/// The restored side of fencing: tells the source cluster's members that they are superseded, until
-/// each has confirmed it.
+/// The restored side of fencing. It notifies the source cluster's members that they are superseded,
+/// and retries until each has confirmed.
 ///
 /// `@unchecked Sendable`: used on its loop only.
 final class FenceSender: @unchecked Sendable {
-    /// Short, because a returning member of the source cluster serves until it is reached.
+    /// The retry delay. It is short because a restarted member of the source cluster serves clients
+    /// until the fence reaches it.
     private static let retryPause: TimeAmount = .milliseconds(250)
 
     private var plan: FencingPlan
@@ -18,7 +19,7 @@ final class FenceSender: @unchecked Sendable {
     private let directory: String
     private let dialer: PeerDialer
     private let logger: Logger
-    /// Why each target that was tried is not settled, by its position in the plan.
+    /// The last failure of each unconfirmed target, by its position in the plan.
     private var reasons: [Int: String] = [:]
     private var isClosed: Bool = false
 
@@ -72,10 +73,10 @@ final class FenceSender: @unchecked Sendable {
             switch FenceResponse(frame) {
             case .fenced(let members): settle(index, "it is fenced", adding: members)
             case .otherCluster(fence.successorClusterID):
-                settle(index, "its address belongs to this cluster now", adding: [])
+                settle(index, "its address now belongs to this cluster", adding: [])
             case .otherCluster(let id):
                 fail(index, "cluster \(String(id, radix: 16)) responds at its address")
-            case .notSaved: fail(index, "it is fenced, but cannot save that; check its disk")
+            case .notSaved: fail(index, "it is fenced, but cannot save the fence; check its disk")
             case nil: fail(index, "another program responds at its address")
             }
         }
@@ -97,12 +98,12 @@ final class FenceSender: @unchecked Sendable {
         do throws(LogError) {
             try next.save(to: &disk)
         } catch {
-            return fail(index, "\(outcome), but this member cannot save that: \(error)")
+            return fail(index, "\(outcome), but this member cannot save the fencing plan: \(error)")
         }
         let added: Range<Int> = plan.targets.count..<next.targets.count
         plan = next
         logger.notice(
-            "a member of the source cluster cannot serve any more: \(outcome)",
+            "a member of the source cluster can no longer serve: \(outcome)",
             metadata: ["member": "\(plan.targets[index].name)"])
         for index in added { send(to: index, attempt: 0) }
     }
