@@ -1,20 +1,20 @@
-/// Writes small bbolt databases of any shape, as etcd's backups are.
+/// Builds small bbolt databases, the format of etcd's backups.
 public struct BoltImage {
-    /// One bucket: its name and what is in it, in order.
+    /// A bucket's name and its elements in key order.
     public typealias Bucket = (name: String, elements: [(key: [UInt8], value: [UInt8])])
 
-    /// Bytes of a page; small, so that little makes branches and pages that belong to others.
+    /// The page size. It is small, so that little data produces branch and overflow pages.
     public static let pageBytes = 512
-    /// In place of a free list's page: there is none.
+    /// The page ID that marks a database without a free list.
     public static let noFreeList = UInt64.max
 
     private var pages: [[UInt8]] = [[], []]
 
-    /// The bytes of a database with these buckets.
+    /// Encodes a database with these buckets.
     ///
     /// - Parameters:
-    ///   - freePages: pages that the free list names; nil for a database without one.
-    ///   - leafElements: how many stand in a leaf.
+    ///   - freePages: The number of pages in the free list, or nil for no free list.
+    ///   - leafElements: The number of elements per leaf page.
     public static func bytes(
         _ buckets: [Bucket], freePages: Int? = nil, leafElements: Int = 3
     ) -> [UInt8] {
@@ -42,7 +42,7 @@ public struct BoltImage {
         return image.pages.flatMap(\.self)
     }
 
-    /// Puts the checksums of both meta pages right.
+    /// Recomputes the checksums of both meta pages.
     public static func seal(_ bytes: inout [UInt8]) {
         for start in [16, pageBytes + 16] where bytes.count >= start + 64 {
             var hash: UInt64 = 0xcbf2_9ce4_8422_2325
@@ -67,7 +67,7 @@ public struct BoltImage {
         return Array(both[pageBytes...])
     }
 
-    /// The lowest bytes of a number, the lowest first.
+    /// The low `byteCount` bytes of a number, in little-endian order.
     private static func bigToLittle(_ number: UInt64, _ byteCount: Int) -> [UInt8] {
         (0..<byteCount).map { UInt8(truncatingIfNeeded: number >> (8 * UInt64($0))) }
     }
@@ -122,14 +122,14 @@ public struct BoltImage {
 }
 
 extension BoltImage {
-    /// The name of a change in etcd's bucket of keys.
+    /// The key of a revision in etcd's `key` bucket.
     public static func revision(_ main: UInt64, _ sub: UInt64 = 0, deletes: Bool = false) -> [UInt8]
     {
         bigToLittle(main, 8).reversed() + [UInt8(ascii: "_")] + bigToLittle(sub, 8).reversed()
             + (deletes ? [UInt8(ascii: "t")] : [])
     }
 
-    /// A protobuf message of integers and bytes below 128, by field number.
+    /// Encodes a protobuf message from byte fields and from integer fields below 128.
     public static func message(_ fields: [(number: UInt8, value: [UInt8]?, integer: UInt8)])
         -> [UInt8]
     {
@@ -144,7 +144,7 @@ extension BoltImage {
         }
     }
 
-    /// A put as etcd keeps it, with numbers below 128.
+    /// A put as etcd stores it. All numbers must be below 128.
     public static func put(
         _ key: String, _ value: [UInt8], create: UInt8, mod: UInt8, version: UInt8, lease: UInt8 = 0
     ) -> (key: [UInt8], value: [UInt8]) {
@@ -157,15 +157,15 @@ extension BoltImage {
         )
     }
 
-    /// A deletion as etcd keeps it.
+    /// A tombstone as etcd stores it.
     public static func deletion(_ key: String, at revision: UInt64) -> (
         key: [UInt8], value: [UInt8]
     ) {
         (Self.revision(revision, deletes: true), message([(1, Array(key.utf8), 0)]))
     }
 
-    /// A backup of etcd's with a bit of everything: a tree of several levels, a value over many pages, a
-    /// lease, a deletion, a compaction.
+    /// An etcd backup with a multi-level tree, a value that spans pages, a lease, a deletion and a
+    /// compaction.
     public static func backup(freePages: Int? = nil) -> [UInt8] {
         bytes(
             [

@@ -1,7 +1,9 @@
 import DurableLog
 
-/// A disk with a volatile and a durable image, crashed at will: unsynced sectors are kept, dropped
-/// or garbled one by one; names change durably only with the directory.
+/// An in-memory disk with a volatile and a durable image.
+///
+/// A crash keeps, drops or corrupts each unsynced sector independently. File names become durable
+/// only when the directory is synced.
 public struct MemoryDisk: Disk, Sendable {
     struct File: Sendable {
         var volatile: [UInt8] = []
@@ -11,13 +13,13 @@ public struct MemoryDisk: Disk, Sendable {
     private var names: [String: Int] = [:]
     private var durableNames: [String: Int] = [:]
     private var nextFile = 0
-    /// Calls made so far that change something.
+    /// The number of mutating calls so far.
     public private(set) var callCount = 0
-    /// The call with this number and all later ones fail.
+    /// The number of mutating calls that succeed. All later ones fail.
     public var failAtCall = Int.max
-    /// Bytes that all files together may have; what a file has it keeps.
+    /// The limit on the total size of all files. Bytes that are already allocated stay writable.
     public var capacity = Int.max
-    /// Bytes that they have.
+    /// The total size of all files.
     public var usedBytes: Int { names.values.reduce(0) { $0 + files[$1]!.volatile.count } }
 
     /// An empty disk.
@@ -117,7 +119,7 @@ public struct MemoryDisk: Disk, Sendable {
         durableNames = names
     }
 
-    /// Loses power. Each unsynced sector has its own fate.
+    /// Simulates a power failure.
     public mutating func crash(random: inout some RandomNumberGenerator) {
         names = durableNames
         for (_, id) in names {
@@ -145,21 +147,21 @@ public struct MemoryDisk: Disk, Sendable {
         failAtCall = .max
     }
 
-    /// Damages a file for good.
+    /// Flips a bit in both images of a file.
     public mutating func flipBit(in file: String, at offset: Int) {
         let id = names[file]!
         files[id]!.volatile[offset] ^= 0x10
         files[id]!.durable[offset] ^= 0x10
     }
 
-    /// Cuts a file short for good.
+    /// Truncates both images of a file.
     public mutating func cut(_ file: String, to byteCount: Int) {
         let id = names[file]!
         files[id]!.volatile.removeLast(files[id]!.volatile.count - byteCount)
         files[id]!.durable = files[id]!.volatile
     }
 
-    /// Loses a file for good.
+    /// Removes a file from both images.
     public mutating func drop(_ file: String) {
         names[file] = nil
         durableNames[file] = nil

@@ -2,7 +2,7 @@
 public struct Seeded: RandomNumberGenerator {
     private var state: UInt64
 
-    /// A generator that gives the same numbers for the same seed.
+    /// Creates a generator. Equal seeds give equal sequences.
     public init(seed: UInt64) { state = seed }
 
     /// The next number.
@@ -17,10 +17,10 @@ public struct Seeded: RandomNumberGenerator {
     /// A number from 0 up to, but not including, the bound.
     public mutating func below(_ bound: Int) -> Int { Int(next() % UInt64(bound)) }
 
-    /// True in so many of a hundred cases.
+    /// Returns true with the given probability in percent.
     public mutating func chance(_ percent: Int) -> Bool { below(100) < percent }
 
-    /// So many random bytes.
+    /// Returns `count` random bytes.
     public mutating func bytes(_ count: Int) -> [UInt8] {
         (0..<count).map { _ in UInt8(truncatingIfNeeded: next()) }
     }

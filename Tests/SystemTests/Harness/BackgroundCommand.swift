@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// A program that runs beside a test and writes into files. It counts as ended when what it started
-/// has ended, too.
+/// A program that runs in the background during a test, with its output in files. It counts as
+/// running until its child processes have exited too.
 final class BackgroundCommand {
     private let process = Process()
     private let outputFile: URL
@@ -42,9 +42,9 @@ final class BackgroundCommand {
 
     func send(_ signal: Int32) { kill(process.processIdentifier, signal) }
 
-    /// The exit code, once the program has ended by itself.
+    /// Waits for the program to exit, and returns its exit code.
     func exitCode(limit: Duration = .seconds(15)) async throws -> Int32 {
-        try await eventually("the program ends", limit: limit) { !self.process.isRunning }
+        try await eventually("the program exits", limit: limit) { !self.process.isRunning }
         return process.terminationReason == .exit
             ? process.terminationStatus : 128 + process.terminationStatus
     }

@@ -4,7 +4,7 @@ import NIOHTTP1
 import NIOPosix
 import Testing
 
-/// A connection that speaks JSON over HTTP/1.1, and reads when it is told to.
+/// An HTTP/1.1 connection to the JSON gateway.
 final class GatewayClient {
     typealias Object = [String: Any]
 
@@ -43,12 +43,12 @@ final class GatewayClient {
                     try channel.pipeline.syncOperations.addHandler(Inbox(inbox))
                 }
             }.connect(host: "127.0.0.1", port: port).get()
-        // A test that waits in vain fails; it never hangs.
+        // A timeout, so that a test fails instead of hanging.
         channel.eventLoop.scheduleTask(in: .seconds(60)) { channel.close(promise: nil) }
         return GatewayClient(channel, parts)
     }
 
-    /// Sends a request, whole or so much of its body.
+    /// Sends a request. A `byteCount` larger than `body` leaves the request incomplete.
     func send(_ path: String, _ body: String, announcing byteCount: Int? = nil) async throws {
         let count = byteCount ?? body.utf8.count
         let head = HTTPRequestHead(
@@ -61,21 +61,21 @@ final class GatewayClient {
         channel.flush()
     }
 
-    /// Nil when the connection has ended.
+    /// Returns nil when the connection has closed.
     private func next() async -> HTTPClientResponsePart? {
-        // The iterator is this object's own; one test at a time uses it.
+        // Only one test at a time uses the iterator.
         var parts = parts
         defer { self.parts = parts }
         return await parts.next()
     }
 
-    /// The status of the next answer.
+    /// The status code of the next response.
     func status() async throws -> Int {
         guard case .head(let head)? = await next() else { throw ConnectionEnded() }
         return Int(head.status.code)
     }
 
-    /// The next line of a stream; nil at its end.
+    /// The next line of a streamed response, or nil at its end.
     func line() async throws -> Object? {
         var searched = 0
         while true {
@@ -92,13 +92,13 @@ final class GatewayClient {
         }
     }
 
-    /// The message of the next line.
+    /// The `result` field of the next line.
     func result() async throws -> Object {
         let line = try #require(try await line())
         return try #require(line["result"] as? Object, "\(line)")
     }
 
-    /// The whole body of the answer.
+    /// The complete body of the response.
     func body() async throws -> Object {
         while true {
             switch await next() {
@@ -111,7 +111,7 @@ final class GatewayClient {
         }
     }
 
-    /// Asks for one answer.
+    /// Sends a unary request and returns its response.
     func call(_ path: String, _ body: String = "") async throws -> (status: Int, body: Object) {
         try await send(path, body)
         return (try await status(), try await self.body())
@@ -123,9 +123,9 @@ final class GatewayClient {
         try #require(try JSONSerialization.jsonObject(with: Data(text)) as? Object)
     }
 
-    /// The connection ended in the middle of an answer, or before it.
+    /// The connection closed before the response was complete.
     struct ConnectionEnded: Error {}
 }
 
-/// Base64 as a JSON string's content.
+/// Encodes text as Base64, as the gateway requires for keys and values.
 func base64(_ text: String) -> String { Data(text.utf8).base64EncodedString() }

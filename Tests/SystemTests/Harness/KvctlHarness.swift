@@ -2,7 +2,7 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Members, and kvctl beside them.
+/// A running cluster, with helpers that run kvctl against it.
 struct KvctlHarness {
     let cluster: ProcessCluster
     let client: RawClient
@@ -14,10 +14,10 @@ struct KvctlHarness {
         client = try await RawClient.connect(port: cluster.clientPorts[0])
     }
 
-    /// A path in the folder of this test.
+    /// A path in this test's temporary directory.
     func path(_ name: String) -> String { cluster.folder.appendingPathComponent(name).path }
 
-    /// Runs kvctl, without input if none is given.
+    /// Runs kvctl. Its standard input is empty unless `input` is given.
     func kvctl(
         _ arguments: String..., input: String? = nil
     ) throws -> (output: String, errors: String, code: Int32) {
@@ -26,7 +26,7 @@ struct KvctlHarness {
             environment: ["MARTLET_ENDPOINTS": cluster.endpoints], input: input)
     }
 
-    /// Runs a script that finds kvctl as `$KVCTL` and the folder of this test as `$DIR`.
+    /// Runs a shell script with kvctl's path in `$KVCTL` and the test's directory in `$DIR`.
     func script(_ text: String) throws -> String {
         let result = try run(
             "bash", ["-euc", text],

@@ -18,7 +18,7 @@ extension ProcessCluster {
         return (Int(text.suffix(3)) ?? 0, String(text.dropLast(3)))
     }
 
-    /// Waits until a member's `/readyz` says this.
+    /// Waits until `/readyz` succeeds or, if `text` is given, fails with that text.
     func waitForReadiness(_ position: Int, saying text: String? = nil) async throws {
         try await eventually("\(text ?? "ready"): \(log(position))") {
             let (status, body) = try Self.probe(clientPorts[position], "/readyz")

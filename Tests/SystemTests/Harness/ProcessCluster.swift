@@ -2,23 +2,25 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Real kvserver processes on loopback, with free ports and a folder that is removed at the end.
+/// Real kvserver processes on free loopback ports, with a temporary directory that is removed on
+/// deinitialization.
 final class ProcessCluster {
     let folder: URL
     let clientPorts: [Int]
     let peerPorts: [Int]
     private var processes: [Process?]
     let extraArguments: [String]
-    /// A program that is given the server's path and arguments behind its own, to start it.
+    /// A wrapper command. The server's path and arguments are appended to it.
     private let launcher: [String]
-    /// What the processes find in their environment besides this one's.
+    /// Environment variables that the processes get in addition to the test's own.
     var environment: [String: String] = [:]
 
-    /// With it a single member serves at once, instead of listening for a former cluster first.
+    /// Makes a single member serve at once, instead of first waiting to be contacted by an existing
+    /// cluster.
     static let withoutWaiting = "--initial-cluster-wait=false"
 
-    /// The programs that were built together with these tests stand beside the test bundle; those of
-    /// another build in the folder that `MARTLET_TEST_PROGRAMS` names.
+    /// Locates a program next to the test bundle, or in the directory that `MARTLET_TEST_PROGRAMS`
+    /// names.
     static func program(_ name: String) -> URL {
         if let folder = ProcessInfo.processInfo.environment["MARTLET_TEST_PROGRAMS"] {
             return URL(fileURLWithPath: folder).appendingPathComponent(name)
@@ -31,8 +33,8 @@ final class ProcessCluster {
     }
 
     /// - Parameters:
-    ///   - parent: where the folder is made; the system's place for temporary files if nil.
-    ///   - peerPorts: where members listen for one another; free ports if nil.
+    ///   - parent: Where to create the directory. Defaults to the system's temporary directory.
+    ///   - peerPorts: The members' peer ports. Defaults to free ports.
     init(
         size: Int, in parent: URL? = nil, extraArguments: [String] = [], launcher: [String] = [],
         peerPorts: [Int]? = nil
@@ -80,7 +82,7 @@ final class ProcessCluster {
         ] + (clientPorts.count == 1 ? [Self.withoutWaiting] : []) + extraArguments
     }
 
-    /// - Parameter arguments: others than its usual ones.
+    /// - Parameter arguments: Replaces the member's default arguments.
     func start(_ position: Int, _ arguments: [String]? = nil) throws {
         let process = Process()
         let command =
@@ -102,7 +104,7 @@ final class ProcessCluster {
 
     func startAll() throws { for position in processes.indices { try start(position) } }
 
-    /// Waits until every member answers a linearizable read and knows where all others serve.
+    /// Waits until every member serves a linearizable read and has the client URLs of all members.
     func waitUntilServing(limit: Duration = .seconds(20)) async throws {
         for (position, port) in clientPorts.enumerated() {
             let deadline = ContinuousClock.now + limit
@@ -114,8 +116,8 @@ final class ProcessCluster {
                     if answer != nil, announced == clientPorts.count { break }
                 }
                 try #require(
-                    ContinuousClock.now < deadline, "n\(position) doesn't serve: \(log(position))")
-                // Nothing tells from outside when a process begins to listen.
+                    ContinuousClock.now < deadline, "n\(position) is not serving: \(log(position))")
+                // There is no notification when a process starts to listen, so poll.
                 try await Task.sleep(for: .milliseconds(20))
             }
         }
@@ -123,7 +125,7 @@ final class ProcessCluster {
 
     func isRunning(_ position: Int) -> Bool { processes[position]?.isRunning ?? false }
 
-    /// Bytes of a member's memory that are in RAM, as the kernel counts them.
+    /// A member's resident set size in bytes.
     func residentBytes(_ position: Int) throws -> Int {
         try Self.residentBytes(of: processIdentifier(position))
     }
@@ -139,20 +141,20 @@ final class ProcessCluster {
         return try #require(Int(kibibytes)) * 1_024
     }
 
-    /// Waits until a member has ended by itself; returns its exit code, or nil if it goes on.
+    /// Waits for a member to exit and returns its exit code, or nil if it still runs at the limit.
     func exitCode(_ position: Int, limit: Duration) async throws -> Int32? {
         guard let process = processes[position] else { return nil }
         let deadline = ContinuousClock.now + limit
         while process.isRunning {
             if ContinuousClock.now > deadline { return nil }
-            // Another process ends when it likes.
+            // Poll, because waiting for a process has no timeout.
             try await Task.sleep(for: .milliseconds(20))
         }
         processes[position] = nil
         return process.terminationStatus
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the process to exit.
     func kill9(_ position: Int) {
         guard let process = processes[position] else { return }
         kill(process.processIdentifier, SIGKILL)
@@ -160,7 +162,7 @@ final class ProcessCluster {
         processes[position] = nil
     }
 
-    /// SIGTERM; returns the exit code.
+    /// Sends SIGTERM and returns the exit code.
     func terminate(_ position: Int) -> Int32? {
         guard let process = processes[position] else { return nil }
         process.terminate()

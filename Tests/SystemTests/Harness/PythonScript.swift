@@ -2,9 +2,9 @@ import ProcessSupport
 import TestSupport
 import Foundation
 
-/// The scripts in the folder Python.
+/// Locates the scripts in the `Python` directory.
 enum PythonScript {
-    /// The Python that has etcd's foreign clients.
+    /// The interpreter that has the third-party etcd clients installed.
     static let interpreter = ForeignTool.pythonPath
 
     static func path(_ name: String) -> String {

@@ -3,18 +3,18 @@ import EtcdWire
 import HTTP2
 import Synchronization
 
-/// Ends a load between two calls. Cancelling its task would give up the call on its way.
+/// Stops a load between two requests. Cancelling its task would abandon the request in flight.
 final class StopFlag: Sendable {
     private let flag = Atomic<Bool>(false)
     var isSet: Bool { flag.load(ordering: .relaxed) }
     func set() { flag.store(true, ordering: .relaxed) }
 }
 
-/// A message of a watch stream, as far as these tests look at it.
+/// A response on a watch stream.
 typealias WatchAnswer = Etcdserverpb_WatchResponse
 
 extension RawClient {
-    /// Puts bytes, with a lease or without; returns the revision.
+    /// Puts a binary value, optionally with a lease, and returns the revision.
     @discardableResult
     func put(_ key: String, bytes: [UInt8], lease: Int64 = 0) async throws -> Int64 {
         var request = PutRequest()
@@ -27,7 +27,8 @@ extension RawClient {
         return try Etcdserverpb_PutResponse(serializedBytes: answer).header.revision
     }
 
-    /// Puts one after the other until told to stop; returns how long the slowest took, and how many.
+    /// Sends sequential puts until `stop` is set. Returns the highest latency and the number of
+    /// puts.
     func probe(until stop: StopFlag) async throws -> (slowest: Duration, count: Int) {
         var slowest = Duration.zero
         var count = 0
@@ -36,13 +37,13 @@ extension RawClient {
             try await put("probe", bytes: [1])
             slowest = max(slowest, .now - start)
             count += 1
-            // A look at how long a call takes, not a load.
+            // The probe measures latency and should not add load.
             try await Task.sleep(for: .milliseconds(10))
         }
         return (slowest, count)
     }
 
-    /// Grants a lease; returns its id.
+    /// Grants a lease and returns its ID.
     func grantLease(seconds: Int64) async throws -> Int64 {
         var message: [UInt8] = []
         var request = LeaseGrantRequest()
@@ -52,13 +53,13 @@ extension RawClient {
         return try Etcdserverpb_LeaseGrantResponse(serializedBytes: answer).id
     }
 
-    /// How many leases the cluster knows.
+    /// The number of leases in the cluster.
     func leaseCount() async throws -> Int {
         let answer = try await call(.leaseLeases, [])
         return try Etcdserverpb_LeaseLeasesResponse(serializedBytes: answer).leases.count
     }
 
-    /// How many keys begin with a prefix, linearizable.
+    /// Counts the keys with a prefix, with a linearizable read.
     func count(prefix: String) async throws -> Int64 {
         var request = RangeRequest()
         request.key = Array(prefix.utf8)[...]
@@ -70,7 +71,7 @@ extension RawClient {
         return try Etcdserverpb_RangeResponse(serializedBytes: answer).count
     }
 
-    /// Lets go of the history below a revision.
+    /// Compacts the history below a revision.
     func compact(revision: Int64) async throws {
         var request = CompactionRequest()
         request.revision = revision
@@ -87,8 +88,7 @@ extension RawClient {
         return try Etcdserverpb_HashKVResponse(serializedBytes: answer).hash
     }
 
-    /// Opens a watch stream with so many watches of one key, or of all keys with a prefix, and
-    /// waits until they exist.
+    /// Opens a stream with `count` watches on a key or a prefix, and waits until all are created.
     func watch(_ key: String, isPrefix: Bool = false, count: Int = 1) async throws
         -> GRPCClientStream
     {
@@ -118,7 +118,7 @@ extension GRPCClientStream {
         return try WatchAnswer(serializedBytes: bytes)
     }
 
-    /// Asks for a message that comes behind every event delivered so far.
+    /// Requests a progress notification, which follows every event delivered so far.
     func requestProgress() async throws {
         var message: [UInt8] = []
         WatchRequest.progress.encode(into: &message)
@@ -126,7 +126,7 @@ extension GRPCClientStream {
     }
 }
 
-/// Runs a piece of work for each number, so many at a time; the first error ends it.
+/// Runs `work` for each number in `width` concurrent tasks, and stops at the first error.
 func concurrently(
     _ numbers: Range<Int>, width: Int, _ work: @escaping @Sendable (Int) async throws -> Void
 ) async throws {

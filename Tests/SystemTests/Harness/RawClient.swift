@@ -4,8 +4,7 @@ import HTTP2
 import NIOCore
 import NIOPosix
 
-/// A connection to one member that knows puts and gets and repeats nothing: what it says of an
-/// outcome is what the server said.
+/// A minimal client for one member. It never retries, so every outcome is the server's own.
 struct RawClient: Sendable {
     let connection: GRPCClientConnection
 
@@ -35,7 +34,7 @@ struct RawClient: Sendable {
         return (try? Etcdserverpb_PutResponse(serializedBytes: answer))?.header.revision ?? 0
     }
 
-    /// Every key under a prefix with its value, linearizable.
+    /// Reads all keys and values under a prefix, with a linearizable read.
     func all(prefix: String) async throws -> [String: String] {
         var request = RangeRequest()
         request.key = Array(prefix.utf8)[...]
@@ -52,7 +51,7 @@ struct RawClient: Sendable {
         return found
     }
 
-    /// How often a key was put since it was created.
+    /// The number of puts to a key since its creation.
     func version(of key: String) async throws -> Int64 {
         var request = RangeRequest()
         request.key = Array(key.utf8)[...]
@@ -69,12 +68,12 @@ struct RawClient: Sendable {
         return answer.members.filter { !$0.clientUrls.isEmpty }.count
     }
 
-    /// What the member says of itself.
+    /// The member's status.
     func status() async throws -> Etcdserverpb_StatusResponse {
         try Etcdserverpb_StatusResponse(serializedBytes: try await call(.status, []))
     }
 
-    /// The end of a range of all keys with a prefix.
+    /// The range end that selects all keys with a prefix.
     static func end(ofPrefix prefix: String) -> ArraySlice<UInt8> {
         (Array(prefix.utf8.dropLast()) + [prefix.utf8.last! + 1])[...]
     }

@@ -18,7 +18,7 @@ struct Etcdctl {
 }
 
 extension ProcessCluster {
-    /// A cluster with root, alice, who has the prefix /alice/, and nobody else.
+    /// A cluster with authentication and two users: root, and alice with permission for `/alice/`.
     static func withUsers(
         size: Int = 3, extraArguments: [String] = []
     ) async throws -> ProcessCluster {
@@ -36,7 +36,7 @@ extension ProcessCluster {
                 "Role alice updated\n"
             ),
             (["user", "grant-role", "alice", "alice"], "Role alice is granted to user alice\n"),
-            // Gives root its role, which nobody has added.
+            // This also creates the missing root role and grants it to root.
             (["auth", "enable"], "Authentication Enabled\n"),
         ] {
             let result = try run(

@@ -5,7 +5,7 @@ import Testing
 @Suite("A crash report", .serialized)
 struct CrashReportTests {
     @Test(
-        "says where it happened, and shows no memory, in which keys and values are",
+        "has a backtrace but no registers or memory, which may hold keys and values",
         arguments: [nil, "symbolicate=off,color=no"])
     func content(settings: String?) async throws {
         let cluster = try ProcessCluster(size: 1)
@@ -13,8 +13,8 @@ struct CrashReportTests {
         try cluster.startAll()
         try await cluster.waitUntilServing()
         kill(try cluster.processIdentifier(0), SIGSEGV)
-        // Names of functions take their time.
-        try await eventually("it is written to its end: \(cluster.log(0))", limit: .seconds(60)) {
+        // Symbolication is slow.
+        try await eventually("the report is complete: \(cluster.log(0))", limit: .seconds(60)) {
             cluster.log(0).contains("Backtrace took")
         }
         let log = cluster.log(0)

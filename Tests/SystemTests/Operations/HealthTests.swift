@@ -5,7 +5,7 @@ import Testing
 
 @testable import KVServer
 
-/// What probes and load balancers are told, by curl.
+/// The endpoints for probes and load balancers, tested with curl.
 @Suite("Health", .serialized)
 struct HealthTests {
     private func get(_ path: String, port: Int) throws -> (status: Int, body: String) {
@@ -19,7 +19,7 @@ struct HealthTests {
         try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
     }
 
-    @Test("a member that serves", .needs(.curl))
+    @Test("a serving member is healthy on every endpoint", .needs(.curl))
     func serving() async throws {
         let ports = try Ports.free(1)
         let cluster = try ProcessCluster(
@@ -51,7 +51,7 @@ struct HealthTests {
             #expect(try get("/readyz/linearizable_read", port: port) == (200, "ok\n"))
             #expect(try get("/metrics", port: port).status == 200)
         }
-        // Who watches members doesn't reach their data.
+        // The metrics port gives no access to data.
         #expect(try get("/v3/kv/range", port: ports[0]).status == 404)
 
         let health = try object(try get("/health?details", port: cluster.clientPorts[0]).body)
@@ -65,7 +65,7 @@ struct HealthTests {
         #expect(try #require(details["quorum"]?["latencyMs"] as? Double) > 0)
     }
 
-    @Test("a member without a majority lives, and isn't ready", .needs(.curl))
+    @Test("a member without a quorum is live but not ready", .needs(.curl))
     func withoutQuorum() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -78,7 +78,7 @@ struct HealthTests {
         #expect(
             ready.body.hasPrefix(
                 "[+]data_corruption ok\n[+]serializable_read ok\n[-]linearizable_read failed: "))
-        // By then it has noticed that nobody follows.
+        // By now the member has detected that it has no quorum.
         let health = try get("/health", port: port)
         #expect(health.status == 503)
         #expect(try object(health.body)["status"] as? String == "DOWN")
@@ -92,7 +92,7 @@ struct HealthTests {
         #expect(parts["space"]?["status"] as? String == "UP")
     }
 
-    @Test("details are for those with the key, and for the addresses named", .needs(.curl))
+    @Test("health details require the API key or an allowed address", .needs(.curl))
     func detailsAccess() async throws {
         let file = FileManager.default.temporaryDirectory
             .appendingPathComponent("martlet-\(UUID().uuidString)").path
@@ -123,7 +123,7 @@ struct HealthTests {
         }
     }
 
-    @Test("networks as people write them")
+    @Test("networks are parsed from CIDR notation and from plain addresses")
     func networks() throws {
         func contains(_ network: String, _ address: String) throws -> Bool {
             try #require(IPNetwork(network)).contains(try #require(IPNetwork(address)))
@@ -150,7 +150,7 @@ struct HealthTests {
         try cluster.startAll()
         try await cluster.waitUntilServing()
         let port = cluster.clientPorts[0]
-        // Right after its start a member doesn't know yet that all others know alarms.
+        // Just after its start, a member has not yet learned that all members support alarms.
         try await eventually("an alarm can be raised") {
             try run(
                 "curl",

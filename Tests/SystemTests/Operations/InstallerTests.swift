@@ -7,7 +7,7 @@ import Testing
 
 @testable import KVServer
 
-@Suite("What containers and installers need", .serialized)
+@Suite("Containers and installers", .serialized)
 struct InstallerTests {
     private static let hasNamespaces =
         (try? run("unshare", ["-rn", "ip", "link", "set", "lo", "up"]).code) == 0
@@ -69,7 +69,7 @@ struct InstallerTests {
         #expect(cluster.terminate(0) == 0)
     }
 
-    @Test("a waiting member answers probes over HTTPS", .needs(.curl, .openssl))
+    @Test("a waiting member serves probes over HTTPS", .needs(.curl, .openssl))
     func secureProbes() async throws {
         let authority = try TestAuthority()
         let pair = try authority.issue("server")
@@ -96,7 +96,9 @@ struct InstallerTests {
         try await eventually(cluster.log(0)) { try status("/readyz") == "200" }
     }
 
-    @Test("HTTP has URLs of its own, and peer URLs are compared after resolution", .needs(.curl))
+    @Test(
+        "HTTP can have separate URLs, and peer URLs are compared after name resolution",
+        .needs(.curl))
     func settings() async throws {
         let cluster = try ProcessCluster(size: 2)
         let http = try Ports.free(1)[0]
@@ -108,7 +110,7 @@ struct InstallerTests {
             ])
         try await cluster.waitForReadiness(0)
         #expect(try ProcessCluster.probe(http, "/ui/").status == 200)
-        // The member listens on its second URL only, and knows that by its address.
+        // The member listens on its second URL only, and identifies itself by the resolved address.
         let urls = ["127.0.0.2", "localhost"].map { "http://\($0):\(cluster.peerPorts[1])" }
         let added = try cluster.control(
             "member", "add", "n1", "--peer-urls", urls.joined(separator: ","), on: 0)
@@ -135,7 +137,7 @@ struct InstallerTests {
         #expect(result.code == code && result.output.contains(text), "\(result)")
     }
 
-    @Test("a join inquiry waits for a round trip that is below the election timeout")
+    @Test("a join request tolerates a round-trip time below the election timeout")
     func slowInquiry() async throws {
         let answer = PeerJoin.Answer.founding(clusterID: 1, memberID: 2)
         let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)

@@ -2,9 +2,9 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// A member whose system calls on files are interrupted by signals, each at its first try.
+/// Interrupts the first attempt of each of a member's file system calls.
 ///
-/// Which call a signal meets is luck, so a library in front of the system's pretends it.
+/// Real signals hit calls at random, so a preloaded library returns `EINTR` instead.
 @Suite("Interrupted system calls", .needs(.cc), .serialized)
 struct InterruptedCallsTests {
     private static let library = """
@@ -18,7 +18,7 @@ struct InterruptedCallsTests {
         #include <sys/syscall.h>
         #include <unistd.h>
 
-        /* Every other call ends here, with nothing done. */
+        /* Fails every other call with EINTR. */
         static int interrupted(unsigned *calls) {
             if (__atomic_fetch_add(calls, 1, __ATOMIC_RELAXED) % 2) return 0;
             errno = EINTR;
@@ -65,7 +65,7 @@ struct InterruptedCallsTests {
             return interrupted(&calls) ? -1 : syscall(SYS_fdatasync, file);
         }
 
-        /* Says on standard error which file was synced. */
+        /* Reports on standard error which file was synced. */
         int fsync(int file) {
             static unsigned calls;
             char name[64], path[4096];
@@ -77,7 +77,7 @@ struct InterruptedCallsTests {
         }
         """
 
-    @Test("are made again, and the name of a new data directory is synced in its parent")
+    @Test("are retried, and the parent of a new data directory is synced")
     func interrupted() async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: ["--snapshot-count", "100"])
         let source = cluster.folder.appendingPathComponent("interrupted.c").path
@@ -100,7 +100,7 @@ struct InterruptedCallsTests {
             await client.connection.close()
             #expect(cluster.terminate(0) == 0, "\(cluster.log(0))")
         }
-        // The test is about something.
+        // Confirms that the library was loaded.
         #expect(cluster.log(0).contains("synced \(cluster.dataDirectory(0))\n"))
         #expect(cluster.log(0).contains("synced \(cluster.folder.path)\n"), "\(cluster.log(0))")
     }

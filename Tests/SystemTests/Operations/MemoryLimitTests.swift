@@ -24,12 +24,12 @@ struct MemoryLimitTests {
         #expect(limits.map(\.bytes) == expected)
     }
 
-    @Test("of a follower leads to a compaction, although the leader has no limit")
+    @Test("on a follower triggers a compaction, although the leader has no limit")
     func follower() async throws {
         let limit = #"if [ "$3" = n1 ]; then ulimit -d 400000; fi; exec "$@""#
         let cluster = try ProcessCluster(size: 2, launcher: ["/bin/bash", "-c", limit, "bash"])
         try cluster.start(0)
-        // It never campaigns first.
+        // The long election timeout keeps this member a follower.
         try cluster.start(1, cluster.arguments(1) + ["--election-timeout=30000"])
         try await cluster.waitUntilServing(limit: .seconds(60))
         let client = try await RawClient.connect(port: cluster.clientPorts[1])
@@ -57,7 +57,7 @@ struct MemoryLimitTests {
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         let value = [UInt8](repeating: 7, count: 1_000_000)
         for _ in 0..<450 {
-            // Writes are refused while a snapshot keeps compacted history in memory.
+            // Writes are rejected while a snapshot keeps compacted history in memory.
             try await eventually("\(cluster.log(0))", limit: .seconds(90)) {
                 (try? await client.put("key", bytes: value)) != nil
             }

@@ -8,7 +8,8 @@ import Testing
 
 @testable import KVServer
 
-/// A real Prometheus scrapes real members, and asks them what dashboard and alert rules ask.
+/// A real Prometheus scrapes real members and evaluates the dashboard's queries and the alert
+/// rules.
 @Suite("Monitoring", .serialized)
 struct MonitoringTests {
     private static let monitoring = Repository.url("monitoring")
@@ -23,7 +24,7 @@ struct MonitoringTests {
         return answer.output
     }
 
-    /// The value of the series that begins so; nil if there is none.
+    /// The value of a series in the exposition text, or nil if it is absent.
     private func value(_ series: String, in text: String) -> Double? {
         text.split(separator: "\n").first { $0.hasPrefix(series + " ") }
             .flatMap { $0.split(separator: " ").last }.flatMap { Double($0) }
@@ -36,7 +37,7 @@ struct MonitoringTests {
         #expect(result.code == 0, "\(result.output)\(result.errors)")
     }
 
-    @Test("texts are escaped, and what isn't known is left out")
+    @Test("help texts and labels are escaped, and metrics without a value are omitted")
     func text() {
         let metric = Metric(.gauge, "a_bytes", "Two\nlines, a \\ and a \"word\".")
         var text = MetricsText()
@@ -58,20 +59,20 @@ struct MonitoringTests {
                 """#)
     }
 
-    @Test("a call's tag comes back as it went, and knows how long it took")
+    @Test("a request's tag preserves its stream and method, and measures its latency")
     func callTag() {
         let began: UInt64 = 0xffff_ffff_f000_0000
         let call = UnaryCallTag(StreamID(.max), .healthWatch, began: began)
         #expect(call.stream == StreamID(.max))
         #expect(call.methodNumber == Int(RPCMethod.healthWatch.rawValue))
         #expect(call.ticks(until: began) == 0)
-        // The clock's low bits have passed their end meanwhile.
+        // The low bits of the clock have wrapped around.
         #expect(call.ticks(until: began &+ 10 * UnaryCallTag.tickNanoseconds) == 10)
         let later = began &+ 60_000_000_000
         #expect(call.ticks(until: later) == 60_000_000_000 / UnaryCallTag.tickNanoseconds)
     }
 
-    @Test("promtool finds nothing to say about the metrics", .needs(.curl, .prometheus))
+    @Test("promtool reports no problems in the metrics", .needs(.curl, .prometheus))
     func lint() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -82,7 +83,7 @@ struct MonitoringTests {
         #expect(result.output + result.errors == "")
     }
 
-    @Test("calls are counted once each, however they end", .needs(.curl))
+    @Test("each request is counted once, whatever its outcome", .needs(.curl))
     func calls() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -90,7 +91,7 @@ struct MonitoringTests {
         let port = cluster.clientPorts[0]
         let client = try await RawClient.connect(port: port)
         for number in 0..<5 { _ = try await client.put("k\(number)", "v") }
-        // One that is refused, one that isn't served, and one as JSON.
+        // One invalid request, one with a failed precondition, and one through the JSON gateway.
         _ = try? await client.call(.put, [])
         _ = try? await client.call(.authEnable, [])
         let json = try run(
@@ -114,7 +115,7 @@ struct MonitoringTests {
         await client.connection.close()
     }
 
-    @Test("a watch is open from its beginning until its client leaves", .needs(.curl, .etcdctl))
+    @Test("a watch stream counts as open until its client disconnects", .needs(.curl, .etcdctl))
     func openStreams() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -146,9 +147,9 @@ struct MonitoringTests {
 
     // MARK: - Prometheus
 
-    /// Each expression of the dashboard and of the alert rules' metrics gets an answer.
+    /// Every query of the dashboard must return data, and no alert may fire.
     @Test(
-        "Prometheus scrapes three members and answers every expression of the dashboard",
+        "Prometheus scrapes three members and has data for every dashboard query",
         .needs(.curl, .prometheus))
     func dashboard() async throws {
         let cluster = try ProcessCluster(size: 3)
@@ -162,7 +163,7 @@ struct MonitoringTests {
             while !Task.isCancelled {
                 number += 1
                 _ = try await client.put("k\(number % 100)", "v")
-                // A few calls in each scrape are enough, and leave the machine to the others.
+                // A few requests per scrape are enough, and leave CPU time for other tests.
                 try await Task.sleep(for: .milliseconds(20))
             }
             await client.connection.close()
@@ -178,13 +179,13 @@ struct MonitoringTests {
         for expression in expressions {
             let query = expression.replacing("$job", with: Prometheus.job)
                 .replacing("$__rate_interval", with: "5s")
-            try await eventually("an answer to \(expression)", limit: .seconds(30)) {
+            try await eventually("data for \(expression)", limit: .seconds(30)) {
                 try prometheus.hasAnswer(query)
             }
         }
         #expect(try prometheus.numbers("count(up == 1)") == [3])
         #expect(try prometheus.numbers("sum(etcd_server_is_leader)") == [1])
-        // Two links a member, each measured.
+        // Each member measures its links to two peers.
         try await eventually("six measured links") {
             try prometheus.numbers(
                 "count(etcd_network_peer_round_trip_time_seconds_count > 0)") == [6]
@@ -193,7 +194,7 @@ struct MonitoringTests {
     }
 }
 
-/// A Prometheus process with our alert rules, which ends with this object.
+/// A Prometheus process with the project's alert rules. It is killed on deinitialization.
 private final class Prometheus {
     static let job = "martlet-test"
 
@@ -222,12 +223,12 @@ private final class Prometheus {
     }
 
     deinit {
-        // Its data is of no use to anybody.
+        // Its data is not needed, so skip the graceful shutdown.
         if process.isRunning { kill(process.processIdentifier, SIGKILL) }
         process.waitUntilExit()
     }
 
-    /// The values that an expression has now; none while Prometheus isn't there yet.
+    /// The current values of an expression. Empty while Prometheus is still starting.
     func numbers(_ expression: String) throws -> [Double] {
         let answer = try run(
             "curl",
@@ -244,7 +245,7 @@ private final class Prometheus {
             .compactMap { Double($0) }
     }
 
-    /// Whether there is a number: not one that stands for none.
+    /// Whether the expression has a value other than NaN.
     func hasAnswer(_ expression: String) throws -> Bool {
         try numbers(expression).contains { !$0.isNaN }
     }

@@ -2,12 +2,12 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Idle clients take files; the log needs some, too.
+/// Idle clients must not use up the file descriptors that the log needs.
 @Suite("Open files", .serialized)
 struct OpenFileTests {
     private static let limit = 200
 
-    @Test("clients beyond the limit are turned away, and the log gets its next segments")
+    @Test("connections beyond the limit are rejected, and the log can still open new segments")
     func crowded() async throws {
         let cluster = try ProcessCluster(
             size: 1, launcher: ["/bin/sh", "-c", "ulimit -n \(Self.limit); exec \"$0\" \"$@\""])
@@ -20,12 +20,12 @@ struct OpenFileTests {
         try await eventually("\(cluster.log(0))") {
             cluster.log(0).contains("turning clients away: 150 files are open")
         }
-        // More than a segment holds.
+        // Write more than one segment holds.
         let value = String(repeating: "x", count: 1 << 20)
         for number in 0..<40 { _ = try await client.put("k\(number)", value) }
         #expect(cluster.isRunning(0))
         let lines = cluster.log(0).split(separator: "\n").filter { $0.contains("turning clients") }
-        #expect(lines.count <= 10, "one line for each client")
+        #expect(lines.count <= 10, "the warning must be rate-limited")
         await client.connection.close()
     }
 

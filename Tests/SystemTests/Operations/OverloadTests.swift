@@ -8,7 +8,7 @@ import ProcessSupport
 import TestSupport
 import Testing
 
-/// Crowds and silent connections against real processes.
+/// Tests real processes under many concurrent clients and with silent connections.
 @Suite("Overload", .serialized)
 struct OverloadTests {
     private static let smallBudget: [String] = ["--client-memory-bytes", "16777216"]
@@ -28,7 +28,7 @@ struct OverloadTests {
         try await RawClient.connect(port: port)
     }
 
-    /// One attempt, with a deadline that a crowd on a busy machine does not reach.
+    /// Sends a request once, with a deadline that is long enough for a loaded machine.
     @discardableResult
     private static func call(
         _ method: RPCMethod, _ message: [UInt8], by client: RawClient
@@ -74,11 +74,11 @@ struct OverloadTests {
         #expect(cluster.isRunning(0))
     }
 
-    @Test("1,000 simultaneous large lists are all answered")
+    @Test("1,000 simultaneous large range requests all succeed")
     func lists() async throws {
         let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
         let port: Int = cluster.clientPorts[0]
-        // Together above the size of a range that is read at once.
+        // The total exceeds the size of a range that is read in one step.
         try await concurrently(0..<30, width: 16) { number in
             try await client.put("list/\(number)", bytes: Array(Self.megabyte.prefix(9_000)))
         }
@@ -96,7 +96,9 @@ struct OverloadTests {
         #expect(cluster.isRunning(0))
     }
 
-    @Test("clients that do not read are closed, and a modest one keeps working", .needs(.curl))
+    @Test(
+        "clients that do not read are disconnected, and a light client keeps working", .needs(.curl)
+    )
     func eviction() async throws {
         let (cluster, modest): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
         try await modest.put("big/0", bytes: Self.megabyte)
@@ -133,7 +135,7 @@ struct OverloadTests {
         await modest.connection.close()
     }
 
-    @Test("ranges of large values stay within the budget while nobody reads", .needs(.curl))
+    @Test("ranges of large values stay within the budget while no client reads", .needs(.curl))
     func largeValues() async throws {
         let (cluster, client) = try await Self.lone(Self.smallBudget)
         for number in 0..<5 { try await client.put("big/\(number)", bytes: Self.megabyte) }
@@ -191,7 +193,8 @@ struct OverloadTests {
     @Test("a second snapshot download waits for the first")
     func snapshots() async throws {
         let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
-        // More than the windows and buffers hold, so that the first download cannot finish unread.
+        // Larger than the flow-control windows and buffers, so the first download stalls until it
+        // is read.
         let count: Int = 12
         // Snapshots are compressed.
         let noise: [UInt8] = (0..<Self.megabyte.count / 8).flatMap { _ in
@@ -209,7 +212,7 @@ struct OverloadTests {
         let first: GRPCClientStream = try await download(by: client)
         var sizes: [Int] = [try #require(try await first.receive()).count, 0]
         let second: GRPCClientStream = try await download(by: other)
-        // Its connection is read in order, so the member has the second request after this.
+        // A connection is read in order, so the member has now received the second request.
         _ = try await other.status()
         for (index, stream) in [first, second].enumerated() {
             while let piece = try await stream.receive() { sizes[index] += piece.count }
@@ -237,7 +240,7 @@ struct OverloadTests {
             try await channel.close()
         }
         kill(process, SIGCONT)
-        // The request for the metrics is accepted after all of those.
+        // The metrics connection is accepted after all the reset ones.
         try await eventually("only one connection is left", limit: Self.patience) {
             try Self.metric("martlet_client_connections", of: cluster) == 1
         }

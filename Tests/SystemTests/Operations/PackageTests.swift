@@ -3,12 +3,12 @@ import TestSupport
 import Foundation
 import Testing
 
-/// The Debian package of these programs, unpacked elsewhere.
+/// Builds the Debian package from the programs under test and unpacks it in a temporary directory.
 @Suite("The Debian package", .needs(.packaging, .python3), .serialized)
 struct PackageTests {
     private static let root = Repository.root
 
-    /// A folder that goes when its owner does.
+    /// The unpacked package. Its directory is removed on deinitialization.
     private final class Unpacked {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("martlet-\(UUID().uuidString)")
@@ -54,7 +54,7 @@ struct PackageTests {
         #expect(result.code == 0 && calls.joined().dropFirst("systemctl ".count) == expected)
     }
 
-    @Test("runs by its own settings, unit, manual and completions")
+    @Test("has working settings, units, manual pages and completions")
     func content() async throws {
         let unpacked = try unpack()
         try checkCompanions(unpacked)
@@ -69,7 +69,7 @@ struct PackageTests {
             try run(unpacked.path("usr/bin/kvagent"), ["--version"]).output
                 == "kvagent version: \(version)")
 
-        // systemd names what it doesn't know in a unit, and a program that isn't there.
+        // systemd-analyze reports unknown directives and missing programs.
         let units: [String] = try [
             "martlet.service", "martlet-backup.service", "martlet-backup.timer",
         ].map {
@@ -96,7 +96,7 @@ struct PackageTests {
             #expect(text.contains(".SH EXIT STATUS") || text.contains("EXIT CODES"))
         }
 
-        // Its settings as they are, but for places that a test may use.
+        // Use the packaged settings, with only the paths and ports replaced.
         let ports = try Ports.free(2)
         let file = unpacked.path("etc/martlet/martlet.yaml")
         let settings = try String(contentsOfFile: file, encoding: .utf8)
@@ -113,7 +113,7 @@ struct PackageTests {
         server.standardError = FileHandle.nullDevice
         try server.run()
         defer { server.terminate() }
-        try await eventually("it doesn't serve") {
+        try await eventually("the member serves") {
             let put = try? run(
                 unpacked.path("usr/bin/kvctl"),
                 ["--endpoints", "127.0.0.1:\(ports[0])", "put", "key", "value"])

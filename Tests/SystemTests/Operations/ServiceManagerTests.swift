@@ -2,11 +2,11 @@ import Foundation
 import ServiceProcess
 import Testing
 
-/// systemd's end of `Type=notify`: a datagram socket that members write to.
+/// systemd's side of `Type=notify`: a datagram socket that receives a member's notifications.
 private final class NotifySocket {
     private let descriptor: Int32
 
-    /// - Parameter name: a path, or behind an @ the name of an abstract socket.
+    /// - Parameter name: A path, or `@` followed by the name of an abstract socket.
     init(_ name: String) throws {
         descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
         var address = sockaddr_un()
@@ -35,9 +35,9 @@ private final class NotifySocket {
     }
 }
 
-@Suite("A member tells systemd", .serialized)
+@Suite("systemd notifications", .serialized)
 struct ServiceManagerTests {
-    @Test("when it serves and when it stops", arguments: [true, false])
+    @Test("a member reports when it is ready and when it stops", arguments: [true, false])
     func notify(isAbstract: Bool) async throws {
         let cluster = try ProcessCluster(size: 1)
         let path = cluster.folder.appendingPathComponent("notify").path
@@ -46,14 +46,14 @@ struct ServiceManagerTests {
         cluster.environment["NOTIFY_SOCKET"] = name
         try cluster.startAll()
         #expect(socket.next().split(separator: "\n").first == "READY=1")
-        // It listens by then, without a moment's delay.
+        // The member must already be listening when it reports READY.
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         await client.connection.close()
         #expect(cluster.terminate(0) == 0)
         #expect(socket.next().split(separator: "\n").first == "STOPPING=1")
     }
 
-    @Test("that it waits for others, instead of seeming to hang")
+    @Test("a member reports that it is waiting for its peers")
     func waiting() async throws {
         let cluster = try ProcessCluster(size: 2)
         let name = cluster.folder.appendingPathComponent("notify").path

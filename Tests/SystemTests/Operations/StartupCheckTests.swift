@@ -11,13 +11,13 @@ struct StartupCheckTests {
         try run(ProcessCluster.program("kvserver").path, ["check"] + arguments)
     }
 
-    /// Everything below a folder: names, sizes and times of change.
+    /// Lists the names, sizes and modification times of all files under a directory.
     private func contents(of folder: String) throws -> [String] {
         let found = try run("find", [folder, "-printf", "%P %s %T@\\n"])
         return found.output.split(separator: "\n").map(String.init).sorted()
     }
 
-    @Test("a first start, of which nothing happens")
+    @Test("describes a first start without changing anything")
     func firstStart() throws {
         let cluster = try ProcessCluster(size: 3)
         let result = try check(cluster.arguments(0))
@@ -28,7 +28,7 @@ struct StartupCheckTests {
         #expect(try contents(of: cluster.folder.path).count == 1)
     }
 
-    @Test("a running member, then its data, whole and damaged")
+    @Test("reports a running member, intact data and damaged data")
     func data() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -50,7 +50,7 @@ struct StartupCheckTests {
         #expect(damaged.code == 1 && damaged.output.contains("identity is damaged"), "\(damaged)")
     }
 
-    @Test("what stops a start after the log is read, and a port that another member has")
+    @Test("finds a damaged fence file and a port that another member uses")
     func laterProblems() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -67,12 +67,12 @@ struct StartupCheckTests {
     }
 
     @Test(
-        "files that the server's user cannot open; a restore by root leaves none",
-        .enabled(if: getuid() == 0, "acting as another user takes root"))
+        "finds files that the server's user cannot open, and a restore by root creates none",
+        .enabled(if: getuid() == 0, "acting as another user requires root"))
     func foreignFiles() throws {
         let cluster = try ProcessCluster(size: 1)
         let directory = cluster.dataDirectory(0)
-        // The build directory may be closed to other users.
+        // Other users may have no access to the build directory.
         let program = cluster.folder.path + "/kvserver"
         try FileManager.default.copyItem(
             atPath: ProcessCluster.program("kvserver").path, toPath: program)
@@ -100,7 +100,7 @@ struct StartupCheckTests {
         }
     }
 
-    @Test("what keeps a member from starting")
+    @Test("finds an unknown host, a missing parent directory and a mistyped flag")
     func problems() throws {
         let cluster = try ProcessCluster(size: 1)
         let folder = cluster.folder.path

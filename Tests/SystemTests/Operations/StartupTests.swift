@@ -3,15 +3,15 @@ import DurableLog
 import Foundation
 import Testing
 
-/// What an operator gets to see when something is wrong with flags, ports or files.
-@Suite("A member that can't start says why", .serialized)
+/// The messages that an operator sees when flags, ports or files are wrong.
+@Suite("Startup errors", .serialized)
 struct StartupTests {
     private func kvserver(_ arguments: [String]) throws -> (errors: String, code: Int32) {
         let result = try run(ProcessCluster.program("kvserver").path, arguments)
         return (result.errors, result.code)
     }
 
-    /// One member, started once so that it has data, then stopped.
+    /// A single member that has been started, given data and killed.
     private func stoppedMember() async throws -> ProcessCluster {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -19,7 +19,7 @@ struct StartupTests {
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         for number in 0..<20 { _ = try await client.put("key\(number)", "value") }
         await client.connection.close()
-        // SIGKILL: nothing is tidied up.
+        // SIGKILL, so there is no clean shutdown.
         cluster.kill9(0)
         return cluster
     }
@@ -34,7 +34,7 @@ struct StartupTests {
     }
 
     @Test(
-        "flags that contradict one another",
+        "invalid or contradictory flags are rejected",
         arguments: [
             (["--initial-cluster", "x=http://127.0.0.1:1"], "doesn't name this member"),
             (["--initial-cluster", "default=http://127.0.0.1:1"], "make them the same"),
@@ -51,7 +51,7 @@ struct StartupTests {
         #expect(result.errors.contains(text), "\(result.errors)")
     }
 
-    @Test("which allocator answers")
+    @Test("the log names the allocator in use")
     func allocator() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -59,7 +59,7 @@ struct StartupTests {
         #expect(cluster.log(0).contains("allocator=\"jemalloc 5."))
     }
 
-    @Test("a port in use")
+    @Test("a port in use is reported")
     func port() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -75,13 +75,13 @@ struct StartupTests {
         #expect(result.errors.contains("a port is in use"), "\(result.errors)")
     }
 
-    @Test("a first start that found a port in use ties the directory to nothing")
+    @Test("a first start that fails on a port in use writes no identity")
     func portOfAFirstStart() async throws {
         let other = try ProcessCluster(size: 1)
         try other.startAll()
         try await other.waitUntilServing()
         let cluster = try ProcessCluster(size: 1)
-        // Of two ports the second is taken, whichever that is.
+        // Either the client port or the peer port is in use.
         for (clients, peers) in [
             (other.clientPorts[0], cluster.peerPorts[0]),
             (cluster.clientPorts[0], other.clientPorts[0]),
@@ -98,7 +98,7 @@ struct StartupTests {
         try await cluster.waitUntilServing()
     }
 
-    @Test("a data directory that another process uses")
+    @Test("a data directory that another process uses is rejected")
     func lock() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
@@ -108,7 +108,7 @@ struct StartupTests {
         #expect(result.errors.contains("another process uses the data directory"))
     }
 
-    @Test("a data directory of another member of its cluster")
+    @Test("the data directory of another member of the same cluster is rejected")
     func exchangedDirectory() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -116,7 +116,7 @@ struct StartupTests {
         for position in 0..<3 { #expect(cluster.terminate(position) == 0) }
         var exchanged = cluster.arguments(1)
         exchanged[3] = cluster.dataDirectory(0)
-        // Only the name is another's, and no longer fits the URLs.
+        // Only the name belongs to another member, so it no longer matches the URLs.
         var renamed = cluster.arguments(0)
         renamed[1] = "n1"
         for arguments in [exchanged, renamed] {
@@ -126,12 +126,12 @@ struct StartupTests {
         }
     }
 
-    @Test("a restart goes by its directory, and names settings of a first start that differ")
+    @Test("a restart uses its data directory and warns about bootstrap settings that differ")
     func restart() async throws {
         let cluster = try await stoppedMember()
         var arguments = cluster.arguments(0)
         let list = try #require(arguments.firstIndex(of: "--initial-cluster"))
-        // It names neither this member nor a URL that could be right.
+        // This list has neither the member's name nor a usable URL.
         arguments[list + 1] = "other=http://127.0.0.1:1"
         try cluster.start(0, arguments)
         try await cluster.waitUntilServing()
@@ -140,14 +140,14 @@ struct StartupTests {
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         #expect(try await client.all(prefix: "key").count == 20)
         #expect(cluster.terminate(0) == 0)
-        // The flags of the first start are worth no line.
+        // Unchanged bootstrap flags cause no warning.
         let before = cluster.log(0).count
         try cluster.start(0)
         try await cluster.waitUntilServing()
         #expect(!cluster.log(0).dropFirst(before).contains("of a first start"))
     }
 
-    @Test("etcd's data directory, in which nothing changes")
+    @Test("an etcd data directory is rejected and left unchanged")
     func etcdDirectory() throws {
         let cluster = try ProcessCluster(size: 1)
         let directory = URL(fileURLWithPath: cluster.dataDirectory(0))
@@ -165,7 +165,7 @@ struct StartupTests {
     }
 
     @Test(
-        "a flipped bit in a synced batch, in the segment's header, in the identity",
+        "a flipped bit in a synced batch, a segment header or the identity file prevents the start",
         arguments: [
             ("log-0000000000000001", 3 * 512 + 30), ("log-0000000000000001", 30), ("identity", 20),
         ])
@@ -179,7 +179,7 @@ struct StartupTests {
         #expect(result.errors.contains(file), "\(result.errors)")
         #expect(result.errors.contains("damaged"), "\(result.errors)")
         #expect(result.errors.contains("Remove this member"), "\(result.errors)")
-        // Nothing was overwritten: with the bit back in place the member starts.
+        // Nothing was overwritten, so the member starts once the bit is restored.
         try flip(path, at: offset)
         #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == before)
         try cluster.start(0)
@@ -188,12 +188,12 @@ struct StartupTests {
         #expect(try await client.all(prefix: "key").count == 20)
     }
 
-    @Test("a truncated and a missing segment", arguments: [true, false])
+    @Test("a truncated or missing segment prevents the start", arguments: [true, false])
     func missingBytes(truncates: Bool) async throws {
         let cluster = try await stoppedMember()
         let path = cluster.dataDirectory(0) + "/log-0000000000000001"
         if truncates {
-            // Behind it the rest of the log is gone, the next segment is still there, empty.
+            // The rest of the log is lost. The next segment still exists and is empty.
             #expect(truncate(path, 700) == 0)
         } else {
             try FileManager.default.removeItem(atPath: path)
@@ -203,7 +203,7 @@ struct StartupTests {
         #expect(result.errors.contains("log-0000000000000001"), "\(result.errors)")
     }
 
-    @Test("a directory of another format", arguments: [1, 9] as [UInt8])
+    @Test("a data directory in an unsupported format is rejected", arguments: [1, 9] as [UInt8])
     func otherFormat(version: UInt8) async throws {
         let cluster = try await stoppedMember()
         let path = cluster.dataDirectory(0) + "/identity"
@@ -243,11 +243,11 @@ struct StartupTests {
         try await eventually(cluster.log(0)) { cluster.log(0).contains("stopped this member") }
     }
 
-    @Test("a member that stopped at one entry twice names it and waits", .needs(.curl))
+    @Test("a member that crashed twice on one entry names it and waits", .needs(.curl))
     func hopelessEntry() async throws {
         let cluster = try await stoppedMember()
         let record = cluster.dataDirectory(0) + "/applying"
-        // As a process leaves it that stopped while it applied entry 7, the second time.
+        // The record that a second crash while applying entry 7 leaves behind.
         var bytes = Data()
         for number in [7, 7, 1] as [UInt64] {
             withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }

@@ -3,13 +3,13 @@ import EtcdWire
 import Foundation
 import Testing
 
-/// Real members tell a collector, and their logs, what became of calls. The collector reads with
-/// OpenTelemetry's own messages.
+/// Real members export spans to a collector and log slow and failed requests. The collector decodes
+/// with OpenTelemetry's own protobuf messages.
 @Suite("Tracing", .needs(.curl), .serialized) struct TracingTests {
     private static let callersTrace = "0af7651916cd43dd8448eb211c80319c"
     private static let callersSpan = "b7ad6b7169203331"
 
-    /// The objects that stand one in a line.
+    /// Parses JSON Lines.
     private static func objects(_ text: String) -> [[String: Any]] {
         text.split(separator: "\n").compactMap {
             (try? JSONSerialization.jsonObject(with: Data($0.utf8))) as? [String: Any]
@@ -42,11 +42,12 @@ import Testing
     }
 
     @Test(
-        "a call has a span in its caller's trace, with one for each step", .needs(.pythonClients),
+        "a request has a span in the client's trace, with a child span per step",
+        .needs(.pythonClients),
         arguments: ["http/protobuf", "http/json"])
     func spans(encoding: String) async throws {
         let cluster = try ProcessCluster(size: 1)
-        // The first request is refused: a batch is tried again.
+        // The collector rejects the first export, so that the batch must be retried.
         let (collector, port) = try await Self.collector(
             refusals: encoding == "http/json" ? 1 : 0, in: cluster.folder)
         cluster.environment = [
@@ -88,7 +89,7 @@ import Testing
     }
 
     @Test(
-        "a collector behind https:// is believed and believes by the files that were named",
+        "an HTTPS collector and the member authenticate each other with the configured files",
         .needs(.openssl, .pythonClients))
     func secured() async throws {
         let authority = try TestAuthority()
@@ -106,9 +107,9 @@ import Testing
             try await cluster.waitUntilServing()
             try Self.put(cluster.clientPorts[0], parent: "01")
         }
-        // Nothing is sent to somebody who may be anybody.
+        // Nothing is sent to a collector whose certificate cannot be verified.
         try await call()
-        try await eventually("the log says why: \(cluster.log(0))") {
+        try await eventually("the log has the reason: \(cluster.log(0))") {
             cluster.log(0).contains("isn't in the system's list")
         }
         #expect(Self.objects(collector.output).count == 1)
@@ -125,7 +126,7 @@ import Testing
         }
     }
 
-    @Test("a dead collector costs spans, which are counted, and nothing else")
+    @Test("an unreachable collector only causes dropped spans, which are counted")
     func deadCollector() async throws {
         let cluster = try ProcessCluster(size: 1)
         let port = try Ports.free(1)[0]
@@ -145,13 +146,13 @@ import Testing
             .first { $0.hasPrefix("martlet_trace_spans_dropped_total ") }
             .flatMap { $0.split(separator: " ").last }.flatMap { Int($0) }
         #expect((dropped ?? 0) > 300)
-        try await eventually("the log says so") {
+        try await eventually("the log has a warning") {
             cluster.log(0).contains("the trace collector doesn't take spans")
         }
         #expect(cluster.log(0).components(separatedBy: "doesn't take spans").count == 2)
     }
 
-    @Test("a slow call's line says who, what, how long, and which step took it")
+    @Test("the log line of a slow request has its client, key, latency and slowest step")
     func slowCall() async throws {
         let cluster = try ProcessCluster(size: 3, extraArguments: ["--log-format=json"])
         try cluster.startAll()
@@ -161,7 +162,7 @@ import Testing
         let others = try [1, 2].map { try cluster.processIdentifier($0) }
         for other in others { kill(other, SIGSTOP) }
         async let answer = client.put("slow", "secret")
-        // Longer than the 300 ms from which a call is slow, and shorter than an election.
+        // Longer than the slow-request threshold of 300 ms, and shorter than the election timeout.
         try await Task.sleep(for: .milliseconds(500))
         for other in others { kill(other, SIGCONT) }
         _ = try await answer
@@ -170,7 +171,7 @@ import Testing
         func slow() -> [String: Any]? {
             Self.objects(cluster.log(0)).first { $0["msg"] as? String == "a call was slow" }
         }
-        try await eventually("there is a line") { slow() != nil }
+        try await eventually("the request is logged") { slow() != nil }
         let line = try #require(slow())
         #expect(line["request"] as? String == #""slow""#)
         #expect(line["method"] as? String == "etcdserverpb.KV/Put")
@@ -182,7 +183,7 @@ import Testing
         #expect(!cluster.log(0).contains("\"quick"))
     }
 
-    @Test("a failed call's line says why") func failedCall() async throws {
+    @Test("the log line of a failed request has the error") func failedCall() async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: ["--log-format=json"])
         try cluster.startAll()
         try await cluster.waitUntilServing()
@@ -192,7 +193,7 @@ import Testing
         func failed() -> [String: Any]? {
             Self.objects(cluster.log(0)).first { $0["code"] as? String == "NotFound" }
         }
-        try await eventually("there is a line") { failed() != nil }
+        try await eventually("the request is logged") { failed() != nil }
         let line = try #require(failed())
         #expect(line["msg"] as? String == "a call failed: etcdserver: requested lease not found")
         #expect(line["request"] as? String == "lease 1f")

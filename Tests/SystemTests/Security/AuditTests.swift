@@ -4,8 +4,8 @@ import Testing
 
 @testable import KVServer
 
-/// The file that says who changed what.
-@Suite("The audit file", .serialized)
+/// The audit log records which user changed which keys.
+@Suite("The audit log", .serialized)
 struct AuditTests {
     private struct Line: Decodable {
         var time: String
@@ -27,7 +27,9 @@ struct AuditTests {
         }
     }
 
-    @Test("every member writes who changed what, once, and nothing secret", .needs(.etcdctl))
+    @Test(
+        "every member records each change once, with its user and without secrets", .needs(.etcdctl)
+    )
     func whoChangedWhat() async throws {
         let cluster = try await ProcessCluster.withUsers()
         let (root, alice) = (
@@ -47,16 +49,16 @@ struct AuditTests {
             return try FileManager.default.fileExists(atPath: path) && lines(path).count >= count
         }
         for member in 0..<3 {
-            try await eventually("the lines are there") { try isWritten(member, count: 4) }
+            try await eventually("the records are written") { try isWritten(member, count: 4) }
         }
-        // What a member applies again after a start has its line.
+        // Entries that a member replays after a restart must not be recorded twice.
         cluster.kill9(0)
         try cluster.start(0)
-        try await eventually("it serves") { try alice.run("get", "/alice/a").code == 0 }
+        try await eventually("the member serves") { try alice.run("get", "/alice/a").code == 0 }
         #expect(try alice.run("put", "/alice/c", "hidden").code == 0)
 
         for member in 0..<3 {
-            try await eventually("the last line is there") { try isWritten(member, count: 5) }
+            try await eventually("the last record is written") { try isWritten(member, count: 5) }
             let path = cluster.dataDirectory(member) + "/audit.jsonl"
             let lines = try lines(path)
             #expect(lines.map(\.change) == ["auth enable", "put", "txn", "user add", "put"])
@@ -73,7 +75,9 @@ struct AuditTests {
         }
     }
 
-    @Test("a deletion names one key, or the first hundred and their number", .needs(.etcdctl))
+    @Test(
+        "the record of a deletion lists up to 100 keys, and their total if there are more",
+        .needs(.etcdctl))
     func deletions() async throws {
         let cluster = try await ProcessCluster.withUsers()
         let alice = Etcdctl(cluster: cluster, user: "alice:secret")
@@ -83,13 +87,13 @@ struct AuditTests {
         #expect(try alice.run("del", keys[0]).code == 0)
         #expect(try alice.run("del", "--prefix", "/alice/").code == 0)
         let path = cluster.dataDirectory(0) + "/audit.jsonl"
-        try await eventually("the lines are there") { (try? lines(path).count) == 4 }
+        try await eventually("the records are written") { (try? lines(path).count) == 4 }
         let last = try lines(path).suffix(2)
         #expect(last.map(\.deleted) == [[keys[0]], Array(keys[1...100])])
         #expect(last.map(\.keys) == [nil, 119])
     }
 
-    @Test("a full file is set aside, and the oldest one goes")
+    @Test("a full file is rotated, and the oldest file is deleted")
     func rotation() throws {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("martlet-\(UUID().uuidString)")
@@ -109,20 +113,20 @@ struct AuditTests {
         #expect(content(path + ".3") == nil)
         #expect(try file.end(maxBytes: 3) == Array(" 7\n".utf8))
 
-        // Somebody else sets it aside.
+        // An external tool such as logrotate moves the file.
         try FileManager.default.moveItem(atPath: path, toPath: path + ".old")
         #expect(try file.end(maxBytes: 100) == Array("l 5\nl 6\n".utf8))
         try file.append(Array("l 8\n".utf8))
         #expect(content(path) == "l 8\n")
         #expect(content(path + ".old") == "l 7\n")
 
-        // A line that was cut off ends before the next.
+        // A truncated line is terminated before the next one is appended.
         try "l".write(toFile: path, atomically: false, encoding: .utf8)
         try file.append(Array("l 9\n".utf8))
         #expect(content(path) == "l\nl 9\n")
     }
 
-    @Test("the index in a line is found again, and only for the same cluster")
+    @Test("a record's log index is read back only for the same cluster")
     func index() {
         let line = Array(#"{"put":["a"],"revision":7,"index":12,"cluster":"ab"}"#.utf8)
         #expect(AuditLine.index(in: line, of: "ab") == 12)

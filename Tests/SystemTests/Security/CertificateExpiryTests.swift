@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Certificate expiry", .needs(.curl, .openssl))
 struct CertificateExpiryTests {
-    @Test("metrics and doctor report it until the file is replaced")
+    @Test("metrics and doctor report an expiring certificate until it is replaced")
     func renewal() async throws {
         let authority = try TestAuthority()
         let old = try authority.issue("old", days: -1..<2)

@@ -2,7 +2,7 @@ import Foundation
 import ProcessSupport
 import Testing
 
-@Suite("Connections that must not stay", .needs(.openssl, .python3), .serialized)
+@Suite("Connection safety", .needs(.openssl, .python3), .serialized)
 struct ConnectionSafetyTests {
     private func check(_ scenario: String) throws {
         let programs = ProcessCluster.program("kvagent").deletingLastPathComponent().path
@@ -11,7 +11,8 @@ struct ConnectionSafetyTests {
         #expect(result.code == 0, "\(result.errors)\(result.output)")
     }
 
-    @Test("every stage before the first request has a deadline, and idle gRPC clients stay")
+    @Test(
+        "every stage before the first request has a deadline, and idle gRPC clients stay connected")
     func deadlines() throws { try check("deadlines") }
 
     @Test("the agent's listeners survive running out of file descriptors")
@@ -20,6 +21,6 @@ struct ConnectionSafetyTests {
     @Test("allowed-cn compares a client's common name")
     func commonNames() throws { try check("common_names") }
 
-    @Test("a pinned leaf issues nothing for peers and health checks")
+    @Test("a pinned leaf certificate is not trusted as an issuer by peers or health checks")
     func pinned() throws { try check("pinned") }
 }

@@ -11,7 +11,7 @@ struct LimitedUserTests {
         return cluster
     }
 
-    /// Enables authentication, with a user who has these prefixes. Returns that user's token.
+    /// Enables authentication, adds a user with these prefix permissions, and returns its token.
     private func addUser(_ cluster: ProcessCluster, _ grants: [(String, String)]) throws -> String {
         let commands =
             [
@@ -38,9 +38,9 @@ struct LimitedUserTests {
         ).output
     }
 
-    @Test("a read-only user gets no last will, and few leases", .needs(.curl))
+    @Test("a read-only user cannot set a last will and can grant only a few leases", .needs(.curl))
     func quota() async throws {
-        // One percent is room for 15 leases.
+        // One percent of this quota holds 15 leases.
         let cluster = try await started("--quota-backend-bytes=100000")
         let token = try addUser(cluster, [("read", "app/")])
         let grants = try (1...20).map {
@@ -80,7 +80,7 @@ struct LimitedUserTests {
     }
 
     @Test(
-        "a queue with hidden staged values is denied", .needs(.curl),
+        "a lock or election whose prefix covers hidden staged values is denied", .needs(.curl),
         arguments: ["martlet/rollouts/values/app/turn", "martlet/rollouts/values", "martlet"])
     func hiddenQueue(name: String) async throws {
         let cluster = try await started()
@@ -95,7 +95,9 @@ struct LimitedUserTests {
         #expect(keys.output == staged + "\n\n")
     }
 
-    @Test("a key writes no log line, and a rejected value is not logged", arguments: [0, 200_000])
+    @Test(
+        "a key cannot forge a log line, and a rejected value is not logged",
+        arguments: [0, 200_000])
     func log(padding: Int) async throws {
         let cluster = try await started()
         try #require(try cluster.control("rules", "set", "app/", "yaml").code == 0)

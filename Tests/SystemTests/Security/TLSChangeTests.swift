@@ -2,10 +2,10 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// A member's files change while it serves.
-@Suite("TLS files that change", .needs(.etcdctl, .openssl), .serialized)
+/// A member's TLS files are replaced while it serves.
+@Suite("Reloading TLS files", .needs(.etcdctl, .openssl), .serialized)
 struct TLSChangeTests {
-    /// Puts a copy of `file` into the place of `target`, as `mv` does.
+    /// Replaces `target` atomically, as `mv` does.
     private func replace(_ target: String, by text: String) throws {
         try text.write(toFile: target + ".new", atomically: false, encoding: .utf8)
         try #require(rename(target + ".new", target) == 0)
@@ -15,7 +15,7 @@ struct TLSChangeTests {
         try String(contentsOfFile: file, encoding: .utf8)
     }
 
-    @Test("certificate, authorities and revocations hold from the next connection on")
+    @Test("a new certificate, CA bundle or CRL applies from the next connection")
     func renewal() async throws {
         let authority = try TestAuthority()
         let other = try TestAuthority(name: "Other CA")
@@ -37,7 +37,7 @@ struct TLSChangeTests {
         #expect(try member.handshake().contains("subject=CN = first"))
         #expect(try member.etcdctl(bob.flags + ["put", "a", "0"]).code != 0)
 
-        // The certificate: the old key goes on until its own is there.
+        // The old certificate stays in use until the new one's key is also in place.
         let second = try authority.issue("second")
         try replace(own.certificate, by: text(second.certificate))
         #expect(try member.handshake().contains("subject=CN = first"))
@@ -45,17 +45,17 @@ struct TLSChangeTests {
         try replace(own.key, by: text(second.key))
         #expect(try member.handshake().contains("subject=CN = second"))
 
-        // Authorities: a bundle admits clients of both.
+        // A CA bundle admits the clients of both CAs.
         try replace(trusted, by: text(authority.certificate) + text(other.certificate))
         #expect(try member.etcdctl(bob.flags + ["put", "a", "1"]).output == "OK\n")
         #expect(try member.etcdctl(alice.flags + ["put", "a", "2"]).output == "OK\n")
 
-        // Revocations: who is there stays, who comes is turned away.
+        // Revocation rejects new connections and keeps existing ones.
         try replace(revoked, by: text(authority.revoke(alice)))
         #expect(try member.etcdctl(alice.flags + ["put", "a", "3"]).code != 0)
         try await member.expectLog("\"CN=alice\" (serial")
         #expect(try member.etcdctl(bob.flags + ["put", "a", "4"]).output == "OK\n")
-        try await eventually("the watch goes on: \(watch.output)\(watch.errors)") {
+        try await eventually("the watch continues: \(watch.output)\(watch.errors)") {
             watch.output == "PUT\na\n1\nPUT\na\n2\nPUT\na\n4\n"
         }
     }

@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Three members that speak TLS with one another.
-@Suite("Members over TLS", .serialized)
+/// Clusters whose members use TLS for peer connections.
+@Suite("Peer TLS", .serialized)
 struct TLSClusterTests {
     private static let security = ["--peer-cert-file", "--peer-key-file", "--peer-trusted-ca-file"]
 
@@ -12,7 +12,7 @@ struct TLSClusterTests {
             .flatMap { [$0, $1] }
     }
 
-    /// A member's usual arguments, with TLS for its peer URLs.
+    /// A member's default arguments, with HTTPS peer URLs.
     private func secured(_ cluster: ProcessCluster, _ position: Int) -> [String] {
         cluster.arguments(position).map { argument in
             cluster.peerPorts.reduce(argument) { text, port in
@@ -28,14 +28,14 @@ struct TLSClusterTests {
         return result.output
     }
 
-    /// Whether a peer port answers somebody who says hello without TLS, or closes the connection.
+    /// Whether a peer port accepts plaintext connections.
     private func admitsPlain(_ port: Int) throws -> Bool {
         let answer = try run("curl", ["-sS", "-m", "2", "http://127.0.0.1:\(port)/"])
         return !answer.output.contains("speaks TLS only")
     }
 
     @Test(
-        "a cluster that begins with TLS elects, replicates, and turns strangers away",
+        "a cluster that starts with TLS elects a leader, replicates, and rejects untrusted peers",
         .needs(.curl, .openssl))
     func cluster() async throws {
         let authority = try TestAuthority()
@@ -49,30 +49,32 @@ struct TLSClusterTests {
         #expect(try kvctl(cluster, ["get", "a"]) == "a\n1\n")
         for port in cluster.peerPorts { #expect(try !admitsPlain(port)) }
 
-        // A member whose certificate comes from elsewhere gets no answer, and hears why.
+        // A member with a certificate from another CA is rejected, and both sides log the reason.
         #expect(cluster.terminate(2) == 0)
         let other = try TestAuthority(name: "Other CA")
         let stranger = try other.issue("n2")
         try cluster.start(2, secured(cluster, 2) + flags(authority, stranger))
         let reason =
             "was issued by \"CN=Other CA\", whose certificate isn't in --peer-trusted-ca-file"
-        try await eventually("the others say why: \(cluster.log(0))") {
+        try await eventually("its peers log the reason: \(cluster.log(0))") {
             cluster.log(0).contains(reason) || cluster.log(1).contains(reason)
         }
-        try await eventually("it hears: \(cluster.log(2))") {
+        try await eventually("the rejected member logs the reason: \(cluster.log(2))") {
             cluster.log(2).contains(
                 "a member can't be reached over TLS: the other side doesn't trust")
         }
         #expect(try kvctl(cluster, ["get", "a"]) == "a\n1\n")
         cluster.kill9(2)
 
-        // With a good one it comes back.
+        // With a trusted certificate, the member rejoins.
         let renewed = try authority.issue("n2-again")
         try cluster.start(2, secured(cluster, 2) + flags(authority, renewed))
         try await cluster.waitUntilServing()
     }
 
-    @Test("only members with an allowed name, address and number get in", .needs(.openssl))
+    @Test(
+        "a peer with a revoked certificate, a disallowed name or a wrong address is rejected",
+        .needs(.openssl))
     func judged() async throws {
         let authority = try TestAuthority()
         let revoked = try authority.issue("n9")
@@ -97,7 +99,7 @@ struct TLSClusterTests {
     }
 
     @Test(
-        "a certificate for connecting alone may speak for the member's name, which is looked up",
+        "a separate peer client certificate may name a host that resolves to the member's address",
         .needs(.openssl))
     func dialing() async throws {
         let authority = try TestAuthority()
@@ -115,7 +117,7 @@ struct TLSClusterTests {
     }
 
     @Test(
-        "certificates that each member makes for itself are enough to encrypt",
+        "self-signed automatic certificates encrypt client and peer connections",
         .needs(.curl, .etcdctl))
     func automatic() async throws {
         let cluster = try ProcessCluster(
@@ -133,7 +135,7 @@ struct TLSClusterTests {
     }
 
     @Test(
-        "a cluster goes from plain to TLS member by member, and serves all the time",
+        "a cluster migrates from plaintext to TLS member by member without downtime",
         .needs(.curl, .openssl))
     func migration() async throws {
         let cluster = try ProcessCluster(size: 3)
@@ -169,7 +171,7 @@ struct TLSClusterTests {
         try await load.wait(for: await load.count + 50)
         let gap = await load.takeGap()
         let acknowledged = await load.stop()
-        // Each leader hands over before it stops; an election without that takes a second and more.
+        // Each leader transfers leadership before it stops. An election would take over a second.
         #expect(gap < .seconds(1), "nothing was acknowledged for \(gap)")
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         let found = try await client.all(prefix: "load/")

@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// One member that serves clients over TLS, and what foreign programs make of it.
-@Suite("Clients over TLS", .needs(.etcdctl, .openssl), .serialized)
+/// One member that serves clients over TLS, tested with third-party programs.
+@Suite("Client TLS", .needs(.etcdctl, .openssl), .serialized)
 struct TLSTests {
     /// A member that serves with a certificate of `authority`.
     final class Member {
@@ -13,8 +13,8 @@ struct TLSTests {
         var endpoint: String { "https://127.0.0.1:\(port)" }
 
         /// - Parameters:
-        ///   - flags: more than its certificate.
-        ///   - scheme: that of its clients' URL.
+        ///   - flags: Flags in addition to those for its certificate.
+        ///   - scheme: The scheme of its client URL.
         init(
             _ authority: TestAuthority, _ flags: [String] = [], scheme: String = "https",
             certificate: TestAuthority.Pair? = nil
@@ -32,7 +32,7 @@ struct TLSTests {
 
         /// Waits until a client with these flags is served.
         func wait(_ flags: [String] = []) async throws {
-            try await eventually("it serves: \(cluster.log(0))") {
+            try await eventually("the member serves: \(cluster.log(0))") {
                 try kvctl(flags + ["endpoint", "health"]).code == 0
             }
         }
@@ -54,7 +54,7 @@ struct TLSTests {
                 ] + arguments, environment: ["ETCDCTL_API": "3"])
         }
 
-        /// What `openssl s_client` shows.
+        /// The output of `openssl s_client`.
         func handshake(_ arguments: [String] = []) throws -> String {
             let result = try run(
                 "openssl",
@@ -65,7 +65,8 @@ struct TLSTests {
             return result.output + result.errors
         }
 
-        /// Waits until the log has this text: a refusal is noted a moment after it was felt.
+        /// Waits until the log contains `text`. A rejection is logged shortly after the client sees
+        /// it.
         func expectLog(_ text: String) async throws {
             try await eventually("\"\(text)\" in \(cluster.log(0))", limit: .seconds(5)) {
                 cluster.log(0).contains(text)
@@ -73,7 +74,7 @@ struct TLSTests {
         }
     }
 
-    @Test("etcdctl, curl, openssl and kvctl speak with a member over TLS", .needs(.curl))
+    @Test("etcdctl, curl, openssl and kvctl connect to a member over TLS", .needs(.curl))
     func foreignPrograms() async throws {
         let member = try Member(try TestAuthority())
         try await member.wait()
@@ -93,7 +94,7 @@ struct TLSTests {
                 ])
             #expect(health.output.contains(#""health":"true""#), "\(health)")
         }
-        // A large value leaves in many records.
+        // A large value spans many TLS records.
         let value = String(repeating: "x", count: 1_000_000)
         #expect(
             try run(
@@ -109,7 +110,7 @@ struct TLSTests {
     }
 
     @Test(
-        "a client that doesn't believe the member doesn't speak with it, and says why",
+        "a client that does not trust the member's certificate fails and reports the reason",
         .needs(.curl))
     func unbelievable() async throws {
         let member = try Member(try TestAuthority())
@@ -137,7 +138,7 @@ struct TLSTests {
         #expect(page.output.contains("write https://"), "\(page)")
     }
 
-    @Test("a member whose certificate is out of date, or for another host, is told apart")
+    @Test("kvctl distinguishes an expired server certificate from one for another host")
     func unfitServers() async throws {
         let authority = try TestAuthority()
         for (pair, text) in [
@@ -155,7 +156,7 @@ struct TLSTests {
         }
     }
 
-    @Test("versions, ciphers and clients' hosts are those that were chosen")
+    @Test("the configured TLS versions, cipher suites and client host names are enforced")
     func choices() async throws {
         let authority = try TestAuthority()
         let newest = try Member(authority, ["--tls-min-version=TLS1.3"])
@@ -187,7 +188,8 @@ struct TLSTests {
         try await choosy.expectLog("none of the names that --client-cert-allowed-hostname allows")
     }
 
-    @Test("behind http:// a member with a certificate takes both, so that clients can go over")
+    @Test(
+        "an http:// listener with a certificate accepts TLS and plaintext, so clients can migrate")
     func both() async throws {
         let member = try Member(try TestAuthority(), scheme: "http")
         try await member.wait()
@@ -198,7 +200,7 @@ struct TLSTests {
         #expect(plain.output == "a\n1\n", "\(plain.errors)")
     }
 
-    @Test("a client without a certificate that is in order is turned away, and nobody else notices")
+    @Test("a client without a valid certificate is rejected, and other clients are unaffected")
     func clientCertificates() async throws {
         let authority = try TestAuthority()
         let good = try authority.issue("alice", hosts: "")
@@ -234,7 +236,7 @@ struct TLSTests {
         ]
         for attempt in refused {
             let result = try member.etcdctl(attempt.flags + ["put", "x", "1"])
-            #expect(result.code != 0, "\(attempt.name) got in")
+            #expect(result.code != 0, "\(attempt.name) was admitted")
             try await member.expectLog(attempt.text)
         }
         for text in [" expired on 20", " isn't valid before 20", " was revoked on 20"] {
@@ -244,6 +246,6 @@ struct TLSTests {
 
         #expect(try member.etcdctl(good.flags + ["get", "x"]).output.isEmpty)
         #expect(try member.etcdctl(good.flags + ["put", "a", "2"]).output == "OK\n")
-        try await eventually("the watch goes on") { watch.output == "PUT\na\n2\n" }
+        try await eventually("the watch continues") { watch.output == "PUT\na\n2\n" }
     }
 }

@@ -2,10 +2,10 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// Users, roles and passwords with clients that we didn't write.
+/// Users, roles and passwords, tested with third-party clients.
 @Suite("Users", .needs(.etcdctl), .serialized)
 struct UserTests {
-    @Test("etcdctl: users, roles, permissions, and each with what they may")
+    @Test("etcdctl manages users and roles, and their permissions are enforced")
     func etcdctl() async throws {
         let cluster = try await ProcessCluster.withUsers()
         let (root, alice) = (
@@ -30,7 +30,7 @@ struct UserTests {
         let role = try root.run("role", "get", "alice").output
         #expect(role.contains("[/alice/, /alice0) (prefix /alice/)"), "\(role)")
 
-        // What changes counts at once, and throws nobody out.
+        // A permission change takes effect at once and logs no user out.
         #expect(try root.run("role", "grant-permission", "alice", "read", "/bob/a").code == 0)
         #expect(try alice.run("get", "/bob/a", on: 1).output == "/bob/a\n1\n")
         #expect(try alice.run("put", "/bob/a", "2", on: 1).code != 0)
@@ -44,7 +44,7 @@ struct UserTests {
         let new = Etcdctl(cluster: cluster, user: "alice:changed")
         #expect(try new.run("get", "/alice/a").code == 0)
 
-        // Maintenance is root's.
+        // Maintenance operations require the root role.
         let file = cluster.folder.appendingPathComponent("backup").path
         #expect(try new.run("snapshot", "save", file).code != 0)
         #expect(try root.run("snapshot", "save", file).code == 0)
@@ -61,7 +61,7 @@ struct UserTests {
     }
 
     @Test(
-        "the Python packages etcd3 and etcd3gw with a password", .needs(.pythonClients),
+        "the Python packages etcd3 and etcd3gw log in with a password", .needs(.pythonClients),
         arguments: ["etcd3", "etcd3gw"])
     func python(package: String) async throws {
         let cluster = try await ProcessCluster.withUsers()
@@ -74,7 +74,9 @@ struct UserTests {
         }
     }
 
-    @Test("the page asks who you are, and shows what you may see", .needs(.browser, .pythonClients))
+    @Test(
+        "the web UI requires a login and shows only permitted keys",
+        .needs(.browser, .pythonClients))
     func page() async throws {
         let cluster = try await ProcessCluster.withUsers(size: 1)
         let alice = Etcdctl(cluster: cluster, user: "alice:secret")
@@ -94,7 +96,7 @@ struct UserTests {
 
     // MARK: - Tokens
 
-    /// Calls the gateway of a member; the answer, and the status behind it.
+    /// Posts to a member's JSON gateway. Returns the body, followed by the status code.
     private func post(
         _ path: String, _ body: String, token: String? = nil, to port: Int
     ) throws -> String {
@@ -134,7 +136,7 @@ struct UserTests {
         }
     }
 
-    @Test("who has rights to a folder has all of kvctl there")
+    @Test("a user with permission for a prefix can use every kvctl command there")
     func folder() async throws {
         let cluster = try await ProcessCluster.withUsers(size: 1)
         func kvctl(
@@ -167,7 +169,7 @@ struct UserTests {
         #expect(try kvctl("alice", "get", "/alice/a").code == 1)
     }
 
-    @Test("a token is good at every member, and after a restart", .needs(.curl))
+    @Test("a token is valid on every member, and after a restart", .needs(.curl))
     func restart() async throws {
         let cluster = try await ProcessCluster.withUsers()
         let token = try logIn(cluster)
@@ -181,7 +183,7 @@ struct UserTests {
             cluster.kill9(member)
             try cluster.start(member)
         }
-        try await eventually("all answer again") { try statuses() == ["200", "200", "200"] }
+        try await eventually("all members serve again") { try statuses() == ["200", "200", "200"] }
         #expect(
             try run("curl", ["-s", "http://127.0.0.1:\(cluster.clientPorts[0])/health"]).output
                 .contains("true"))
@@ -191,7 +193,7 @@ struct UserTests {
                 "401"))
     }
 
-    @Test("a token that is used goes on, and one that isn't ends", .needs(.curl))
+    @Test("a token stays valid while it is used, and expires when idle", .needs(.curl))
     func expiry() async throws {
         let cluster = try await ProcessCluster.withUsers(
             size: 1, extraArguments: ["--auth-token-ttl", "1"])
@@ -206,7 +208,8 @@ struct UserTests {
     }
 
     @Test(
-        "JSON Web Tokens, with a key of each kind", .needs(.curl, .openssl),
+        "JSON Web Tokens work with each kind of key, and forged ones are rejected",
+        .needs(.curl, .openssl),
         arguments: ["HS256", "ES384", "PS256", "EdDSA"])
     func webTokens(method: String) async throws {
         let keys = FileManager.default.temporaryDirectory

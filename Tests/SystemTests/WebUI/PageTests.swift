@@ -4,10 +4,10 @@ import Foundation
 import WebUI
 import Testing
 
-/// The page under `/ui/`, in Debian's Chromium.
-@Suite("Page", .serialized)
+/// The web UI, tested in Debian's Chromium.
+@Suite("Web UI", .serialized)
 struct PageTests {
-    @Test("the program holds every file of the page") func files() throws {
+    @Test("the program embeds every file of the web UI") func files() throws {
         let folder = Repository.url("Sources/WebUI/Files")
         let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
         var count = 0
@@ -22,7 +22,7 @@ struct PageTests {
     }
 
     @Test(
-        "people read, search, edit and watch, and nobody's change is lost",
+        "users can read, search, edit and watch keys, and no concurrent change is lost",
         .needs(.browser, .pythonClients))
     func browser() async throws {
         let cluster = try await Self.startedCluster()
@@ -47,7 +47,7 @@ struct PageTests {
         try Self.expectOK(["operates_services"], cluster)
     }
 
-    @Test("without a leader the page says that it is read-only", .needs(.browser, .pythonClients))
+    @Test("without a leader, the web UI shows that it is read-only", .needs(.browser, .pythonClients))
     func readOnly() async throws {
         let cluster = try await Self.startedCluster()
         for member in 1...2 { #expect(cluster.terminate(member) == 0) }

@@ -44,7 +44,7 @@ struct BackupRetentionTests {
         try files.createSymbolicLink(atPath: path(name(6)), withDestinationPath: "manual.snap")
         try files.createDirectory(atPath: path(name(7)), withIntermediateDirectories: false)
         let others: Set<String> = Set(foreign.keys).union([name(6), name(7)])
-        // These go: a download abandoned long ago, and an old revision dated by a wrong clock.
+        // Both must be removed: an abandoned download, and an old revision with a future date.
         _ = files.createFile(
             atPath: path(".martlet-backup-2e.part"), contents: content,
             attributes: [.modificationDate: Date(timeIntervalSinceNow: -25 * 3600)])
@@ -103,7 +103,7 @@ struct BackupRetentionTests {
     }
 
     @Test(
-        "invalid arguments are refused with the flag and the remedy",
+        "invalid arguments are rejected with the flag and the remedy",
         arguments: [
             (
                 ["--dir", "/dev/null/d", "--keep", "0"],

@@ -4,11 +4,12 @@ import Foundation
 import KVCore
 import Testing
 
-/// Real clusters with real faults: each is found, and after its repair all is well.
+/// Injects real faults into real clusters. Doctor must find each one, and report a healthy cluster
+/// after its repair.
 @Suite("kvctl doctor", .serialized)
 struct DoctorTests {
-    /// Where writes take no time, whatever else this machine does: the disk is one of the things that are
-    /// judged.
+    /// A RAM disk, if one is available. Doctor checks disk latency, which must not depend on the
+    /// machine's other load.
     private static let folder: URL? = {
         var numbers = statvfs()
         let path = "/dev/shm"
@@ -37,7 +38,7 @@ struct DoctorTests {
             ProcessCluster.program("kvctl").path, ["--endpoints", cluster.endpoints] + arguments)
     }
 
-    /// The faults that are found, each as its line and the commands below it.
+    /// The reported faults, each with the remedy lines below it.
     private func faults(_ output: String) -> [String] {
         var faults: [String] = []
         var isInFault = false
@@ -54,7 +55,7 @@ struct DoctorTests {
         return faults
     }
 
-    /// Waits until exactly this check finds something, and returns what.
+    /// Waits until this check is the only one that fails, and returns its finding.
     private func fault(_ check: String, of cluster: ProcessCluster) async throws -> String {
         var last = (output: "", errors: "", code: Int32(0))
         try await eventually("\(check): \(last)", limit: .seconds(40)) {
@@ -65,7 +66,7 @@ struct DoctorTests {
         return faults(last.output)[0]
     }
 
-    /// Watches while something is repaired; that ends when all is well.
+    /// Runs `doctor --watch` during a repair, and expects it to exit once the cluster is healthy.
     private func expectWell(
         _ cluster: ProcessCluster, after repair: () async throws -> Void
     ) async throws {
@@ -80,7 +81,7 @@ struct DoctorTests {
         #expect(now.code == 0 && faults(now.output).isEmpty, "\(now)")
     }
 
-    @Test("members that are down, hang, or are too few; none that answers at all")
+    @Test("finds a stopped member, a hung member, a lost quorum and an unreachable cluster")
     func members() async throws {
         let cluster = try await cluster(3)
         let well = try kvctl(cluster, "doctor")
@@ -98,7 +99,7 @@ struct DoctorTests {
         try await expectWell(cluster) { kill(frozen, SIGCONT) }
 
         for position in [0, 1] { cluster.kill9(position) }
-        try await eventually("the survivor notices") {
+        try await eventually("the survivor reports the lost quorum") {
             let found = try kvctl(cluster, "doctor")
             return found.code == 1
                 && found.output.contains("1 of 3 voters answer, and 2 are needed")
@@ -111,7 +112,7 @@ struct DoctorTests {
         try await expectWell(cluster) { try cluster.startAll() }
     }
 
-    @Test("a peer port that isn't where the others look for it")
+    @Test("finds a member that does not listen on its advertised peer port")
     func peerPort() async throws {
         let cluster = try await cluster(3)
         #expect(cluster.terminate(2) == 0)
@@ -131,7 +132,7 @@ struct DoctorTests {
         }
     }
 
-    @Test("a quota full of live keys, and an alarm that somebody raised")
+    @Test("finds a quota that is full of live keys, and a manually raised alarm")
     func space() async throws {
         let cluster = try await cluster(1, ["--quota-backend-bytes", "1000000"])
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
@@ -153,7 +154,7 @@ struct DoctorTests {
         await client.connection.close()
     }
 
-    @Test("more open files than are left for clients")
+    @Test("finds a member that is close to its open file limit")
     func files() async throws {
         let cluster = try await cluster(
             1, launcher: ["/bin/sh", "-c", "ulimit -n 200; exec \"$0\" \"$@\""])
@@ -163,8 +164,8 @@ struct DoctorTests {
         try await expectWell(cluster) { for client in idle { await client.connection.close() } }
     }
 
-    /// Stands in front of the system's library. A file in `$MARTLET_TEST_DIRECTORY` makes the disk slow,
-    /// another one the clock wrong.
+    /// A preloaded library. The file `slow` in `$MARTLET_TEST_DIRECTORY` delays disk syncs, and the
+    /// file `ahead` advances the clock.
     private static let library = """
         #define _GNU_SOURCE
         #include <dlfcn.h>
@@ -182,7 +183,7 @@ struct DoctorTests {
             return access(path, F_OK) == 0;
         }
 
-        /* Without the kernel's own writes each batch is synced below. */
+        /* Without kernel AIO, each batch is synced by fdatasync. */
         long syscall(long number, ...) {
             static long (*next)(long, ...);
             long more[6];
@@ -214,7 +215,7 @@ struct DoctorTests {
         }
         """
 
-    @Test("a disk that takes its time, and a clock that is ahead", .needs(.cc))
+    @Test("finds a slow disk and a clock that is ahead", .needs(.cc))
     func machine() async throws {
         let cluster = try ProcessCluster(size: 3, in: Self.folder)
         func path(_ name: String) -> String { cluster.folder.appendingPathComponent(name).path }
@@ -253,8 +254,8 @@ struct DoctorTests {
     }
 
     @Test(
-        "a disk without room for the next segments",
-        .enabled(if: getuid() == 0, "mounting a small file system takes root"))
+        "finds a disk without space for the next log segments",
+        .enabled(if: getuid() == 0, "mounting a small file system requires root"))
     func room() async throws {
         let cluster = try ProcessCluster(size: 1, in: Self.folder)
         let directory = cluster.dataDirectory(0)
@@ -275,7 +276,7 @@ struct DoctorTests {
         try await expectWell(cluster) { try mount("remount,size=600m") }
     }
 
-    /// Members that say no more than etcd's do.
+    /// Starts mock members that report only etcd's status fields.
     private func plain(_ members: String...) throws -> (BackgroundCommand, folder: URL) {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent(
             "martlet-\(UUID().uuidString)")
@@ -288,7 +289,7 @@ struct DoctorTests {
     }
 
     @Test(
-        "asks nothing of etcd that it can't tell, but finds members of another version",
+        "skips the checks that etcd has no data for, but finds mixed versions",
         .needs(.pythonClients))
     func foreign() async throws {
         let ports = try Ports.free(2)
@@ -319,7 +320,7 @@ struct DoctorTests {
         }
     }
 
-    @Test("tells programs the same as people")
+    @Test("has JSON and table output, and finds an endpoint outside the cluster")
     func formats() async throws {
         let cluster = try await cluster(1)
         let json = try kvctl(cluster, "doctor", "-w", "json")
@@ -328,7 +329,7 @@ struct DoctorTests {
         #expect(answer["healthy"] as? Bool == true)
         #expect((answer["findings"] as? [Any])?.count == 12)
         #expect(try kvctl(cluster, "doctor", "-w", "table").output.contains("| quorum"))
-        // Another program's port, and none.
+        // An endpoint on which nothing listens.
         let port = try Ports.free(1)[0]
         let stray = try run(
             ProcessCluster.program("kvctl").path,

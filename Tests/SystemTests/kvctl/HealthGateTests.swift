@@ -63,7 +63,7 @@ struct HealthGateTests {
         withExtendedLifetime(cluster) {}
     }
 
-    @Test("doctor reports whom an empty member waits for", .needs(.curl))
+    @Test("doctor reports the peers that an empty member waits for", .needs(.curl))
     func bootstrap() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.start(0)

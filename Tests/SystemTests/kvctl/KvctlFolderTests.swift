@@ -1,10 +1,10 @@
 import Foundation
 import Testing
 
-/// Folders and keys as people have them: what was imported exports to the same folder, and back.
+/// Importing a directory and exporting its keys are inverse operations.
 @Suite("kvctl import and export", .serialized)
 struct KvctlFolderTests {
-    @Test("keys of every shape come back through a folder, now and at an old revision")
+    @Test("unusual keys survive an export and an import, also from an old revision")
     func keys() async throws {
         let harness = try await KvctlHarness()
         let output = try harness.script(
@@ -29,7 +29,7 @@ struct KvctlFolderTests {
         #expect(output == "Only in one: %value\nvalue of /db" + "four/app/k\n")
     }
 
-    @Test("links are followed, as in a container's ConfigMap, and stay links; circles are named")
+    @Test("symbolic links, as in a ConfigMap, are followed and preserved, and loops are reported")
     func links() async throws {
         let harness = try await KvctlHarness()
         let output = try harness.script(

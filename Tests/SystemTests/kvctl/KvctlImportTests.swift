@@ -4,9 +4,9 @@ import Testing
 
 @Suite("kvctl import", .serialized)
 struct KvctlImportTests {
-    @Test("its summary counts what was really written")
+    @Test("the summary counts only the keys that were written")
     func summary() async throws {
-        // So small that one of the files doesn't fit into a request.
+        // One of the files exceeds this request limit.
         let cluster = try ProcessCluster(
             size: 1, extraArguments: ["--max-request-bytes", "100000"])
         try cluster.startAll()
@@ -29,7 +29,7 @@ struct KvctlImportTests {
         try write("b", 2)
         try write("large", 200_000)
         let planned = try imported("--dry-run")
-        // It refuses what the import would refuse.
+        // A dry run rejects the same files as the import.
         #expect(planned.code == 1)
         #expect(planned.errors.contains("f/large: "))
         #expect(planned.errors.contains("would import: 2 new, 0 changed, 0 unchanged"))

@@ -4,7 +4,7 @@ import HTTP2
 import Testing
 
 /// `kvctl lease …` against a real member.
-@Suite("Leases that kvctl holds", .serialized)
+@Suite("kvctl lease", .serialized)
 struct KvctlLeaseTests {
     private func lone() async throws -> (cluster: ProcessCluster, client: RawClient) {
         let cluster = try ProcessCluster(size: 1)
@@ -35,7 +35,7 @@ struct KvctlLeaseTests {
         String(try #require(try kvctl(cluster, "lease", "list").split(separator: "\n").last))
     }
 
-    @Test("keys are there while the command runs, far beyond the TTL, and gone when it ends")
+    @Test("keys outlive the TTL while the command runs, and are deleted when it exits")
     func life() async throws {
         let (cluster, client) = try await lone()
         let marker = cluster.folder.appendingPathComponent("end").path
@@ -48,23 +48,23 @@ struct KvctlLeaseTests {
         let start = ContinuousClock.now
         while ContinuousClock.now - start < .seconds(5) {
             #expect(try await client.count(prefix: "svc/") == 2)
-            // Looked at often enough to see a gap between two renewals.
+            // Poll often enough to notice a gap between two renewals.
             try await Task.sleep(for: .milliseconds(200))
         }
-        // It was renewed, not replaced.
+        // The lease was renewed, not replaced.
         #expect(try self.lease(cluster) == lease)
         try #require(FileManager.default.createFile(atPath: marker, contents: nil))
         #expect(try await holder.exitCode() == 7)
-        // Revoked, not left to expire.
+        // The lease was revoked, not left to expire.
         #expect(try await client.count(prefix: "svc/") == 0)
         #expect(try kvctl(cluster, "lease", "list") == "found 0 leases\n")
     }
 
-    @Test("a signal that comes before the command has started ends everything")
+    @Test("a signal before the command has started stops kvctl without running it")
     func endedEarly() async throws {
         let cluster = try ProcessCluster(
             size: 3, extraArguments: [ProcessCluster.withoutWaiting])
-        // Alone it can't get a lease, and takes the call.
+        // Without a quorum, the member accepts the request but cannot grant a lease.
         try cluster.start(0)
         try await eventually("the member listens") {
             (try? await RawClient.connect(port: cluster.clientPorts[0])) != nil
@@ -74,7 +74,7 @@ struct KvctlLeaseTests {
         let asked = ContinuousClock.now
         while ContinuousClock.now - asked < .seconds(1) {
             #expect(holder.isRunning)
-            // It has to stay for the whole second, not only at its end.
+            // kvctl must keep running for the whole second.
             try await Task.sleep(for: .milliseconds(50))
         }
         holder.send(SIGINT)
@@ -82,7 +82,7 @@ struct KvctlLeaseTests {
         #expect(!FileManager.default.fileExists(atPath: marker))
     }
 
-    @Test("a lost lease is granted anew and everything is put again")
+    @Test("a lost lease is replaced, and its keys are written again")
     func lost() async throws {
         let (cluster, client) = try await lone()
         let holder = try hold(cluster, "exec sleep 60")
@@ -98,7 +98,7 @@ struct KvctlLeaseTests {
         #expect(try await client.count(prefix: "svc/") == 0)
     }
 
-    @Test("a server that was away longer than the lease lived finds it registered again")
+    @Test("keys stay registered after an outage of the server")
     func restart() async throws {
         let (cluster, client) = try await lone()
         let holder = try hold(cluster, "exec sleep 60")
@@ -109,21 +109,21 @@ struct KvctlLeaseTests {
         try cluster.start(0)
         try await cluster.waitUntilServing()
         let again = try await RawClient.connect(port: cluster.clientPorts[0])
-        // Whether the lease survived or is replaced, the keys stay from now on.
+        // Whether the lease survived or was replaced, the keys must stay from now on.
         try await eventually("\(holder.errors)") {
             holder.errors.components(separatedBy: "holds, TTL").count >= 3
         }
         let start = ContinuousClock.now
         while ContinuousClock.now - start < .seconds(4) {
             #expect(try await again.count(prefix: "svc/") == 2)
-            // As above.
+            // Poll often enough to notice a gap between two renewals.
             try await Task.sleep(for: .milliseconds(200))
         }
         holder.send(SIGTERM)
         #expect(try await holder.exitCode() == 128 + SIGTERM)
     }
 
-    @Test("keep-alive renews until the lease is gone, then ends with 1")
+    @Test("keep-alive renews until the lease is revoked, then exits with code 1")
     func keepAlive() async throws {
         let (cluster, client) = try await lone()
         let granted = try kvctl(cluster, "lease", "grant", "2")

@@ -4,8 +4,8 @@ import Foundation
 import KVClient
 import Testing
 
-/// `kvctl lock`, `kvctl elect`, and what they are made of in `KVClient`.
-@Suite("Locks that kvctl and KVClient hold", .serialized)
+/// `kvctl lock`, `kvctl elect`, and the `KVClient` functions behind them.
+@Suite("Locks in kvctl and KVClient", .serialized)
 struct KvctlLockTests {
     private func started(size: Int = 1) async throws -> (ProcessCluster, RawClient) {
         let cluster = try ProcessCluster(size: size)
@@ -26,11 +26,11 @@ struct KvctlLockTests {
         KVClient(KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints)))
     }
 
-    @Test("commands run one at a time, and their exit code comes back")
+    @Test("commands run one at a time, and kvctl returns their exit code")
     func oneAtATime() async throws {
         let (cluster, store) = try await started(size: 3)
         let log = cluster.folder.appendingPathComponent("log").path
-        // Two that overlapped would show as two beginnings in a row.
+        // Overlapping commands would write two consecutive `begin` lines.
         let script = "echo begin $ETCD_LOCK_REV >> \(log); sleep 0.1; echo end >> \(log); exit 7"
         let commands = try (0..<4).map { _ in
             try kvctl(cluster, "lock", "job", "--", "sh", "-c", script)
@@ -43,12 +43,12 @@ struct KvctlLockTests {
                 ? Int(lines[$0].dropFirst(6)) : nil
         }
         #expect(revisions.count == 4)
-        // What the lock protects can tell who came later.
+        // The revisions increase, so they can serve as fencing tokens.
         #expect(revisions == revisions.sorted() && Set(revisions).count == 4)
         #expect(try await store.all(prefix: "job/").isEmpty)
     }
 
-    @Test("without a command it prints the key, and holds the lock until a signal")
+    @Test("without a command, kvctl prints the key and holds the lock until a signal")
     func untilSignal() async throws {
         let (cluster, store) = try await started()
         let holder = try kvctl(cluster, "lock", "job")
@@ -56,8 +56,10 @@ struct KvctlLockTests {
         let key = String(holder.output.dropLast(2))
         #expect(try await store.all(prefix: "job/") == [key: ""])
         let waiting = try kvctl(cluster, "lock", "job", "echo", "never")
-        try await eventually("it waits") { try await store.all(prefix: "job/").count == 2 }
-        // One that only waits gives up, and says that it was a signal.
+        try await eventually("the second kvctl waits") {
+            try await store.all(prefix: "job/").count == 2
+        }
+        // A waiter leaves the queue and exits with the signal's code.
         waiting.send(SIGTERM)
         #expect(try await waiting.exitCode() == 128 + SIGTERM)
         #expect(waiting.output == "")
@@ -67,20 +69,22 @@ struct KvctlLockTests {
         #expect(try await store.all(prefix: "job/").isEmpty)
     }
 
-    @Test("a command whose lock is lost gets TERM")
+    @Test("a command whose lock is lost receives SIGTERM")
     func lost() async throws {
         let (cluster, store) = try await started()
         let told = cluster.folder.appendingPathComponent("told").path
         let script = "trap 'touch \(told); exit' TERM; while true; do sleep 0.05; done"
         let holder = try kvctl(cluster, "lock", "--ttl", "2", "job", "--", "sh", "-c", script)
-        try await eventually("it holds") { try await store.all(prefix: "job/").count == 1 }
+        try await eventually("the lock is acquired") {
+            try await store.all(prefix: "job/").count == 1
+        }
         cluster.kill9(0)
         #expect(try await holder.exitCode() == 1)
         #expect(FileManager.default.fileExists(atPath: told))
         #expect(holder.errors.contains("\"job\" was lost"), "\(holder.errors)")
     }
 
-    @Test("an election is followed from one leader to the next")
+    @Test("elect --listen prints each successive leader")
     func election() async throws {
         let (cluster, store) = try await started()
         let listener = try kvctl(cluster, "elect", "boss", "--listen")
@@ -101,7 +105,7 @@ struct KvctlLockTests {
         _ = try await listener.exitCode()
     }
 
-    @Test("what a lock protects is safe from tasks of one program, and through a leader's death")
+    @Test("a lock serializes the tasks of one program, also while a member is killed")
     func tasks() async throws {
         let (cluster, _) = try await started(size: 3)
         let client = try client(cluster)
@@ -111,7 +115,7 @@ struct KvctlLockTests {
             for _ in 0..<6 {
                 group.addTask {
                     try await client.withLock(Array("job".utf8)) { hold in
-                        // Reading, waiting and writing is safe only if nobody else does.
+                        // This read-modify-write is safe only under mutual exclusion.
                         let value = try #require(try await client.get(key)).value
                         try await Task.sleep(for: .milliseconds(20))
                         let next = Int(String(decoding: value, as: UTF8.self))! + 1
@@ -126,14 +130,14 @@ struct KvctlLockTests {
                                 #expect(try await client.txn(request).succeeded)
                                 return
                             } catch let error as KVClientError where error.mayPass {
-                                // The same value once more changes nothing.
+                                // Writing the same value again is idempotent.
                                 continue
                             }
                         }
                     }
                 }
             }
-            try await eventually("some are done") {
+            try await eventually("some tasks have finished") {
                 try await client.get(key)?.version ?? 0 > 2
             }
             cluster.kill9(0)
@@ -143,7 +147,7 @@ struct KvctlLockTests {
         await client.shutdown()
     }
 
-    @Test("a lock that was lost ends the work that it was for")
+    @Test("losing a lock cancels the work that it protects")
     func holdLost() async throws {
         let (cluster, store) = try await started()
         let client = try client(cluster)
@@ -156,7 +160,7 @@ struct KvctlLockTests {
                 _ = try await store.call(.leaseRevoke, message)
                 try await Task.sleep(for: .seconds(60))
             }
-            Issue.record("it slept to the end")
+            Issue.record("the work was not cancelled")
         } catch let error as HoldLost {
             #expect(error.name == Array("job".utf8) && error.cause == nil)
         }

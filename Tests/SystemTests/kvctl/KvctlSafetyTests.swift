@@ -1,10 +1,10 @@
 import Foundation
 import Testing
 
-/// What an unset variable or a slip of the finger must not do.
+/// An unset shell variable or a typo must not destroy data.
 @Suite("kvctl destroys nothing by accident", .serialized)
 struct KvctlSafetyTests {
-    @Test("a value that is missing is no empty value; one that is meant is")
+    @Test("put rejects a missing value and accepts an explicitly empty one")
     func missingValue() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "k", "precious")
@@ -20,7 +20,7 @@ struct KvctlSafetyTests {
         }
     }
 
-    @Test("a stream that is closed is an error, and nothing else takes its place")
+    @Test("a closed standard stream is an error, and no other file takes its descriptor")
     func closedStreams() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "k", "precious")
@@ -42,7 +42,7 @@ struct KvctlSafetyTests {
                 """)
     }
 
-    @Test("del needs a key, and says first what it would do")
+    @Test("del requires a key, and --dry-run only reports what it would delete")
     func deletion() async throws {
         let harness = try await KvctlHarness()
         for key in ["a/1", "a/2", "b"] { _ = try harness.kvctl("put", key, "x") }
@@ -54,7 +54,7 @@ struct KvctlSafetyTests {
         #expect(try harness.kvctl("del", "", "--prefix").output == "3\n")
     }
 
-    @Test("a key's past is shown, and can be put back")
+    @Test("a key's history is shown, and an old value can be restored")
     func history() async throws {
         let harness = try await KvctlHarness()
         let first = try await harness.client.put("k", "one\ntwo\n")
@@ -62,7 +62,7 @@ struct KvctlSafetyTests {
         _ = try harness.kvctl("del", "k")
         _ = try harness.kvctl("put", "other", "x")
         func history(_ key: String) throws -> String {
-            // Who, when and why stands on lines of its own.
+            // Drop the indented lines with the author, time and reason.
             try harness.kvctl("history", key).output.split(separator: "\n")
                 .filter { !$0.hasPrefix("  ") }.map { $0 + "\n" }.joined()
         }
@@ -81,7 +81,7 @@ struct KvctlSafetyTests {
                 """)
         #expect(try harness.kvctl("put", "k", "--from-rev", "\(first)").output == "OK\n")
         #expect(try harness.kvctl("get", "k", "--raw").output == "one\ntwo\n")
-        // What people changed is there whatever was compacted, with what it replaced.
+        // The change history survives compaction, including the replaced values.
         let whole = try history("k")
         _ = try harness.kvctl("compaction", "\(first + 3)")
         #expect(try history("k") == whole)
@@ -93,7 +93,7 @@ struct KvctlSafetyTests {
         #expect(try harness.kvctl("put", "k", "--from-rev", "\(first)").output == "OK\n")
     }
 
-    @Test("bytes that are no UTF-8 arrive as they are, and come back")
+    @Test("bytes that are not valid UTF-8 are stored and returned unchanged")
     func bytes() async throws {
         let harness = try await KvctlHarness()
         let output = try harness.script(

@@ -71,7 +71,9 @@ struct KvctlServiceTests {
         #expect(try harness.kvctl("service", "weight", "web", "a", "65536").code == 2)
     }
 
-    @Test("overrides reach DNS, the client and the agent's record, and survive", .needs(.dig))
+    @Test(
+        "overrides reach DNS, the client and the agent's record, and survive a restart",
+        .needs(.dig))
     func agent() async throws {
         let harness: AgentHarness = try await AgentHarness()
         let cluster: ProcessCluster = harness.cluster
@@ -120,7 +122,7 @@ struct KvctlServiceTests {
         try await expect(["1 81"], record: drained, containing: "upgrade")
         #expect(try await store.history(of: inService).events.count == versions)
 
-        // The agent recalls a drained record whose override is gone.
+        // The agent puts a drained instance back in service when its override has been removed.
         try await harness.stop()
         _ = try kvctl(cluster, "service", "resume", "web", "n1")
         _ = try kvctl(cluster, "service", "weight", "web", "n1", "--reset")

@@ -11,7 +11,7 @@ struct KvctlSignalTests {
 
     private func isRunning(_ process: Int32) -> Bool { kill(process, 0) == 0 }
 
-    /// Says what it gets; `$DIR/up` appears when it listens.
+    /// A service that logs the signals it receives. It creates `$DIR/up` once its traps are set.
     private static let service = """
         for s in USR1 USR2 QUIT; do trap "echo $s >> '$DIR/got'" $s; done
         trap 'exit 0' TERM
@@ -19,7 +19,9 @@ struct KvctlSignalTests {
         while :; do sleep 0.05; done
         """
 
-    @Test("a service gets every signal and stays registered", arguments: [true, false])
+    @Test(
+        "every signal is forwarded to the service, which stays registered",
+        arguments: [true, false])
     func passedOn(isRegistered: Bool) async throws {
         let harness = try await KvctlHarness()
         let command = ["--", "bash", "-c", Self.service]
@@ -29,7 +31,7 @@ struct KvctlSignalTests {
             FileManager.default.fileExists(atPath: harness.path("up"))
         }
         var expected = ""
-        // A watch ends at SIGQUIT, behind its command.
+        // On SIGQUIT, a watch exits after its command does.
         for (name, number) in [("USR1", SIGUSR1), ("USR2", SIGUSR2), ("QUIT", SIGQUIT)] {
             holder.send(number)
             expected += name + "\n"
@@ -44,7 +46,7 @@ struct KvctlSignalTests {
     }
 
     @Test(
-        "no service is left behind without its registration, nor what it started",
+        "when kvctl dies, the service and its child processes are stopped too",
         arguments: [SIGKILL, SIGTERM, SIGHUP, SIGALRM])
     func leftBehind(number: Int32) async throws {
         let harness = try await KvctlHarness()
@@ -62,7 +64,7 @@ struct KvctlSignalTests {
         #expect(try await holder.exitCode() == 128 + number)
     }
 
-    @Test("a watch notices that the cluster was made anew, and runs its command for what is there")
+    @Test("a watch detects a recreated cluster and runs its command for the new state")
     func rebuilt() async throws {
         let harness = try await KvctlHarness()
         let cluster = harness.cluster
@@ -72,7 +74,7 @@ struct KvctlSignalTests {
         ])
         let viewer = try harness.start(["watch", "cfg/", "--prefix"])
         try await eventually("\(runner.errors)") { text(harness.path("runs")).contains("old 4") }
-        // Nothing shows from outside that the other one stands, except that it tells of a change.
+        // The only sign that the second watch is established is that it reports a change.
         try await eventually("\(viewer.errors)") {
             _ = try await harness.client.put("cfg/a", "probe")
             return viewer.output.contains("probe")

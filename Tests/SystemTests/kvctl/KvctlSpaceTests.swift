@@ -15,7 +15,7 @@ struct KvctlSpaceTests {
             try JSONSerialization.jsonObject(with: Data(result.output.utf8)) as? [String: Any])
     }
 
-    @Test("keys, history and leases add up to what counts, and prefixes to the keys")
+    @Test("keys, history and leases add up to the space in use, and prefixes add up to the keys")
     func account() async throws {
         let harness = try await KvctlHarness()
         let client = harness.client
@@ -42,7 +42,7 @@ struct KvctlSpaceTests {
         #expect(entries.reduce(0) { $0 + ($1["bytes"] as? Int ?? 0) } == parts[0])
         #expect(entries.reduce(0) { $0 + ($1["keys"] as? Int ?? 0) } == 801)
 
-        // What it says of a compaction is so.
+        // The suggested compaction frees the predicted number of bytes.
         let remedy = try #require((before["remedies"] as? [[String: Any]])?.first)
         #expect(remedy["frees"] as? Int == parts[1])
         let command = try #require(remedy["command"] as? String)
@@ -56,7 +56,7 @@ struct KvctlSpaceTests {
         #expect((below["others"] as? [String: Any])?["keys"] as? Int == 111)
         #expect(try report(harness, "--summary")["prefixes"] == nil)
 
-        // Where something in a folder is large, that alone is a candidate for deletion.
+        // If a nested prefix is large, only that prefix is suggested for deletion.
         for number in 0..<400 { _ = try await client.put("logs/old/\(number)", "0123456789") }
         let nested = try #require(try report(harness)["remedies"] as? [[String: Any]])
         let commands = nested.compactMap { $0["command"] as? String }
@@ -64,7 +64,7 @@ struct KvctlSpaceTests {
         #expect(!commands.contains("kvctl del --prefix logs/"), "\(commands)")
     }
 
-    @Test("a nearly full quota comes with the commands that free most")
+    @Test("a nearly full quota is reported with the commands that free the most space")
     func advice() async throws {
         let cluster = try ProcessCluster(
             size: 1, extraArguments: ["--quota-backend-bytes", "1000000"])

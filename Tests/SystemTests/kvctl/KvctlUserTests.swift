@@ -2,7 +2,7 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// `kvctl user`, `role` and `auth`, beside etcdctl.
+/// `kvctl user`, `role` and `auth`, compared with etcdctl.
 @Suite("kvctl with users", .serialized)
 struct KvctlUserTests {
     private typealias Result = (output: String, errors: String, code: Int32)
@@ -32,7 +32,7 @@ struct KvctlUserTests {
     @Test("each command prints what etcdctl prints", .needs(.etcdctl))
     func output() async throws {
         let cluster = try await cluster()
-        // The same for two users and roles, one made by each program.
+        // Each program runs the same commands on its own user and role.
         for command in [
             "user add NAME:secret", "role add NAME",
             "role grant-permission NAME readwrite /NAME/ --prefix",
@@ -55,7 +55,7 @@ struct KvctlUserTests {
                 ours.output
                     == theirs.output.replacingOccurrences(of: "them", with: "us"), "\(command)")
         }
-        // Answers that are the same for both.
+        // Read-only commands must print identical output.
         for name in ["one", "two"] {
             #expect(try kvctl(cluster, ["user", "add", "\(name):x"]).code == 0)
             #expect(try kvctl(cluster, ["role", "add", name]).code == 0)
@@ -73,7 +73,7 @@ struct KvctlUserTests {
         }
     }
 
-    @Test("who somebody is, in each of the ways that etcdctl takes")
+    @Test("credentials are accepted in every form that etcdctl accepts")
     func logIn() async throws {
         let cluster = try await cluster()
         #expect(try kvctl(cluster, ["user", "add", "root"], input: "se:cret\n").code == 0)
@@ -103,7 +103,7 @@ struct KvctlUserTests {
         #expect(try kvctl(cluster, put).output == "OK\n")
     }
 
-    @Test("a password is asked for at the terminal, and nobody sees it there", .needs(.python3))
+    @Test("a password is prompted for at the terminal without echo", .needs(.python3))
     func terminal() async throws {
         let cluster = try await cluster()
         let result = try run(
@@ -115,7 +115,7 @@ struct KvctlUserTests {
         #expect(result.output == "ok\n", "\(result.errors)")
     }
 
-    @Test("doctor finds out as root what it finds out without users")
+    @Test("doctor passes as root when authentication is enabled")
     func doctor() async throws {
         let cluster = try await cluster()
         #expect(try kvctl(cluster, ["user", "add", "root:secret"]).code == 0)

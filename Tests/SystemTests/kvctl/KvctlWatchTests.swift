@@ -13,7 +13,7 @@ struct KvctlWatchTests {
         return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
     }
 
-    /// A watch of `cfg/` whose command is a shell script; `$LOG` is the file to write into.
+    /// Watches `cfg/` with a shell script as the command. `$LOG` names the script's output file.
     private func watch(
         _ cluster: ProcessCluster, _ options: [String] = [], script: String
     ) throws -> BackgroundCommand {
@@ -35,7 +35,8 @@ struct KvctlWatchTests {
 
     private static let note = #"echo "$ETCD_WATCH_REVISION" >> "$LOG""#
 
-    @Test("the first run gets the present state, each further one a revision: stdin, variables")
+    @Test(
+        "the command receives the current state and then each revision, on stdin and in variables")
     func runs() async throws {
         let (cluster, client) = try await lone()
         _ = try await client.put("cfg/a", "1")
@@ -68,13 +69,13 @@ struct KvctlWatchTests {
             ["--endpoints", cluster.endpoints, "del", "cfg/", "--prefix"])
         try await eventually("\(watch.errors)") { lines(cluster).last == "end" }
         let deletion = lines(cluster)
-        // Both keys went in one revision: one run, two lines.
+        // One revision deleted both keys, so there is one run with two events.
         #expect(Array(deletion[0...1]) == ["DELETE cfg/b \(second + 1)", "unset"])
         #expect(deletion.count == 5)
         #expect(deletion[2...3].allSatisfy { $0.contains(#""type":"DELETE""#) })
     }
 
-    @Test("once per revision, in order, never two at a time; not at the start if so asked")
+    @Test("with --no-initial, the command runs once per revision, in order and without overlap")
     func oneAtATime() async throws {
         let (cluster, client) = try await lone()
         let before = try await client.put("cfg/a", "0")
@@ -86,7 +87,7 @@ struct KvctlWatchTests {
                 rmdir "$LOG.lock"
                 \(Self.note)
                 """)
-        // Nothing shows from outside that the watch stands, except that it runs for a change.
+        // The only sign that the watch is established is that its command runs for a change.
         try await eventually("\(watch.errors)") {
             _ = try await client.put("cfg/probe", "x")
             return !lines(cluster).isEmpty
@@ -101,7 +102,7 @@ struct KvctlWatchTests {
         #expect(revisions == Array(revisions[0]...last))
     }
 
-    @Test("--debounce merges what comes together into one run")
+    @Test("--debounce merges a burst of changes into one run")
     func debounce() async throws {
         let (cluster, client) = try await lone()
         let watch = try watch(
@@ -114,7 +115,7 @@ struct KvctlWatchTests {
         #expect(lines(cluster)[1] == "\(last) 10")
     }
 
-    @Test("a failed run is reported, and its events come again with the next change")
+    @Test("a failed run is reported, and its events are delivered again with the next change")
     func retry() async throws {
         let (cluster, client) = try await lone()
         let watch = try watch(
@@ -127,7 +128,7 @@ struct KvctlWatchTests {
         try await eventually("\(watch.errors)") {
             watch.errors.contains("sh failed with exit code 7 at revision")
         }
-        // What came so far has failed; each run was given what the ones before it were.
+        // Every run so far has failed, so each one also received the events of the earlier runs.
         let runs = lines(cluster).count
         #expect(lines(cluster).compactMap(Int.init) == Array(1...runs))
         #expect(
@@ -137,19 +138,19 @@ struct KvctlWatchTests {
         let good = try #require(Int(lines(cluster)[runs]))
         #expect(good > runs)
         _ = try await client.put("cfg/a", "2")
-        // Now that it works, a run gets what is new only.
+        // After a successful run, the next one receives only new events.
         try await eventually("\(lines(cluster))") { lines(cluster).last == "1" }
         #expect(watch.isRunning)
     }
 
-    @Test("--on-error stop ends with the command's exit code")
+    @Test("--on-error stop exits with the command's exit code")
     func stop() async throws {
         let (cluster, _) = try await lone()
         let watch = try watch(cluster, ["--on-error", "stop"], script: "exit 9")
         #expect(try await watch.exitCode() == 9)
     }
 
-    @Test("nothing is lost or told twice over a server that was killed and came back")
+    @Test("no event is lost or duplicated when the server is killed and restarted")
     func reconnect() async throws {
         let (cluster, client) = try await lone()
         let first = try await client.put("cfg/a", "1")
@@ -171,7 +172,7 @@ struct KvctlWatchTests {
         #expect(lines(cluster) == [first, second, third, fourth].map { "\($0)" })
     }
 
-    @Test("follows at another member when its own is killed")
+    @Test("the watch fails over to another member when its own is killed")
     func failover() async throws {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
@@ -181,7 +182,7 @@ struct KvctlWatchTests {
         let client = try await RawClient.connect(port: cluster.clientPorts[2])
         let before = try await client.put("cfg/a", "1")
         try await eventually("\(watch.errors)") { lines(cluster).last == "\(before)" }
-        // The first endpoint is where it began.
+        // The watch started on the first endpoint.
         cluster.kill9(0)
         var after: Int64 = 0
         try await eventually("\(cluster.log(2))") {
@@ -198,24 +199,24 @@ struct KvctlWatchTests {
         let (cluster, client) = try await lone()
         let watch = try watch(cluster, ["--debounce", "50ms"], script: Self.note)
         try await eventually("\(watch.errors)") { lines(cluster).count == 1 }
-        // 1. It stands still while more happens than fits on the way to it.
+        // 1. Stop kvctl, and write more than the connection can buffer.
         watch.send(SIGSTOP)
         let value = [UInt8](repeating: UInt8(ascii: "x"), count: 1_000_000)
         var last: Int64 = 0
         for number in 0..<60 { last = try await client.put("cfg/\(number % 3)", bytes: value) }
         try await client.compact(revision: last)
-        // 2. It goes on, and what it would need next is gone.
+        // 2. Resume it. The next revision that it needs has been compacted.
         watch.send(SIGCONT)
         try await eventually("\(lines(cluster)) \(watch.errors)", limit: .seconds(30)) {
             lines(cluster).last == "\(last)"
         }
         #expect(watch.errors.contains("is compacted; reading the state again"))
-        // 3. And then it follows as before.
+        // 3. The watch then continues normally.
         let next = try await client.put("cfg/a", "1")
         try await eventually("\(watch.errors)") { lines(cluster).last == "\(next)" }
     }
 
-    @Test("--env and --json keep files in step, and the command finds them so")
+    @Test("--env and --json update their files before the command runs")
     func files() async throws {
         let harness = try await KvctlHarness()
         let (variables, json) = (harness.path("web.env"), harness.path("web.json"))
@@ -249,7 +250,7 @@ struct KvctlWatchTests {
         #expect(missing.code == 1 && missing.errors.contains("no/file: No such file"))
     }
 
-    @Test("SIGTERM ends the command that runs and then the watch")
+    @Test("SIGTERM stops the running command and then the watch")
     func termination() async throws {
         let (cluster, _) = try await lone()
         let watch = try watch(

@@ -74,7 +74,7 @@ struct OtherUsersTextTests {
         #expect(try harness.kvctl("get", key).output == "\(key)\n2\n")
     }
 
-    @Test("a key with 100,000 segments and extreme numbers end no command with a signal")
+    @Test("a key with 100,000 segments and extreme numbers do not crash kvctl")
     func extremes() async throws {
         let harness = try await KvctlHarness()
         _ = try await harness.client.put(String(repeating: "/", count: 100_000), "1")

@@ -2,8 +2,8 @@ import ProcessSupport
 import Foundation
 import Testing
 
-/// kvctl prints what etcdctl 3.4 prints, byte for byte: scripts may take either.
-@Suite("kvctl beside etcdctl", .needs(.etcdctl), .serialized)
+/// kvctl's output equals that of etcdctl 3.4 byte for byte, so scripts can use either.
+@Suite("kvctl compared with etcdctl", .needs(.etcdctl), .serialized)
 struct SideBySideTests {
     private enum Program: CaseIterable {
         case etcdctl
@@ -40,7 +40,7 @@ struct SideBySideTests {
         #expect(ours == theirs, "\(arguments)")
     }
 
-    @Test("reads")
+    @Test("reads print the same output")
     func reads() throws {
         for (key, value) in [("a", "1"), ("app/x", "two\nlines"), ("app/y", ""), ("b", "3")] {
             try call(.kvctl, ["put", key, value])
@@ -66,9 +66,9 @@ struct SideBySideTests {
         try expectSame("member", "list", "-w", "json")
     }
 
-    @Test("puts, deletions, transactions")
+    @Test("puts, deletions and transactions print the same output")
     func writes() throws {
-        // Each program writes a key of its own before both write this one.
+        // Write the keys first, so that both programs see the same previous values.
         for program in Program.allCases {
             try call(program, ["put", "k", "same"])
             try call(program, ["put", "p/1", "same"])
@@ -89,7 +89,7 @@ struct SideBySideTests {
         try expectSame("txn", input: "ver(\"k\") = \"0\"\n\nput t 1\n\nget k\nget none\n\n")
     }
 
-    @Test("leases")
+    @Test("lease commands print the same output")
     func leases() throws {
         var outputs: [[String]] = []
         for program in Program.allCases {
@@ -106,7 +106,7 @@ struct SideBySideTests {
             try add("lease", "list")
             try add("lease", "keep-alive", "--once", lease)
             try add("lease", "timetolive", lease, "--keys")
-            // How much is left depends on when it was asked.
+            // The remaining TTL depends on timing.
             lines[3].replace(/remaining\([0-9]+s\)/, with: "remaining(…)")
             #expect(lines[3].contains("…"))
             try add("lease", "revoke", lease)

@@ -1,10 +1,10 @@
 import ProcessSupport
 import Testing
 
-/// `kvctl` as a person has it: at a terminal, with Ctrl-C and an editor.
+/// Interactive use of `kvctl`: at a terminal, with Ctrl-C and an editor.
 @Suite("kvctl at a terminal", .needs(.python3), .serialized)
 struct TerminalTests {
-    @Test("Ctrl-C reaches a command once and ends watches and leases; txn -i asks; edit edits")
+    @Test("Ctrl-C reaches a command once and stops watches and leases, and txn -i and edit work")
     func terminal() async throws {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
