@@ -2,7 +2,7 @@
 name: martlet
 
 x-member: &member
-  image: martlet:0.1.0
+  image: martlet:0.4.0
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

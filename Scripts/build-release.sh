@@ -33,7 +33,7 @@ stamp() {
 
 compile() {
     swift build -c release "$@" >>"$log" 2>&1 ||
-        { tail -n 20 "$log" >&2; say "the build failed; the whole log is in $log" >&2; exit 1; }
+        { tail -n 20 "$log" >&2; say "the build failed; the full log is in $log" >&2; exit 1; }
 }
 
 # Programs into a build folder of their own, with these options.
@@ -94,7 +94,7 @@ build_guided() {
     for program in $programs; do install "$work/guided/release/$program" "$out"; done
     # What writes a crash's backtrace is looked for beside a program that has Swift's library in itself.
     cp "$toolchain/libexec/swift/linux/swift-backtrace-static" "$out/swift-backtrace"
-    say "in $out after $((SECONDS / 60)) minutes: $programs, and swift-backtrace, which belongs beside them"
+    say "built $programs in $out after $((SECONDS / 60)) minutes; install swift-backtrace from there beside them"
 }
 
 if [ "${1-}" = --incremental ]; then
@@ -113,7 +113,7 @@ mkdir -p "$work/profiles"
 : >"$log"
 Scripts/install-packages.sh
 
-say "1 of 3: a build that counts, about 15 minutes on 2 cores (log: $log)"
+say "1 of 3: an instrumented build, about 15 minutes on 2 cores (log: $log)"
 Benchmarks/build-tools.sh --load-only
 # The driver knows the flag, but hands it on for single files only.
 build instrumented "kvserver kvctl" -Xswiftc -Xfrontend -Xswiftc -ir-profile-generate \
@@ -123,7 +123,7 @@ say "2 of 3: training on three nodes, half a minute"
 train
 "$toolchain/bin/llvm-profdata" merge -o "$work/profile" "$work"/profiles/*.profraw >>"$log" 2>&1
 
-say "3 of 3: the build that the profile guides, about 20 minutes"
+say "3 of 3: the profile-guided build, about 20 minutes"
 rm -rf "$work"/{instrumented,cluster,profiles}
 build_guided
 echo "$now" >"$out/stamp"

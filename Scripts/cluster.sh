@@ -18,34 +18,34 @@ usage() {
     cat <<'TEXT'
 Usage: Scripts/cluster.sh COMMAND [--dir DIR] [--base-port PORT] [--bin DIR]
 
-  up             build if need be, start what isn't running, wait until every node serves
+  up             build if needed, start the stopped nodes, and wait until all serve
   down           stop the agent and all nodes (SIGTERM), keep the data
   status         one line per node: pid, role, term, revision, lag, size, URL
   kill N|leader  SIGKILL one node
   stop N|leader  SIGTERM one node
-  start N        start one node again
-  add            one node more, up to 9
-  remove N       one node less, for good
-  replace N      lose a node's disk: kill it, remove its data, put a new one in its place
-  restore FILE   begin anew with a backup of Martlet's or etcd's, or with a stopped node's
-                 data directory; refuses while there is data
-  logs N         the node's log, followed
-  env            lines for the shell: eval "$(Scripts/cluster.sh env)"
-                 kvctl on PATH, its endpoints, and the tab key for commands and flags
-  clean          remove data and logs; refuses while nodes run
+  start N        restart one stopped node
+  add            add a node, up to 9
+  remove N       remove a node and delete its data
+  replace N      simulate a lost disk: kill a node, delete its data, and add a replacement
+  restore FILE   create the cluster from a Martlet or etcd backup, or from a stopped node's
+                 data directory; fails if the cluster already has data
+  logs N         follow a node's log
+  env            print shell settings: eval "$(Scripts/cluster.sh env)"
+                 they put kvctl on PATH, set its endpoints, and enable tab completion
+  clean          delete data and logs; fails while nodes are running
   drill [NAME]   inject faults into a scratch cluster of its own and check its guarantees;
                  `drill --help` lists the drills and their options
 
   --dir DIR         where data, logs and pid files are kept    (default: .martlet)
   --base-port PORT  clients on PORT, PORT+10, PORT+20 and so on, peers one above each
                     (default: clients 2379 22379 32379 and so on, peers 2380 22380 32380)
-  --tls             with the first `up`, or `restore`: TLS for clients and between nodes, with an
-                    authority and certificates that openssl makes in DIR/tls
+  --tls             with the first `up`, or `restore`: TLS for clients and between nodes, with a
+                    CA and certificates that openssl creates in DIR/tls
   --agent           with `up` or `restore`: also run a kvagent with the Consul API, until `clean`.
                     HTTP on 8500 and DNS on 8600, or PORT+7 and PORT+8; definitions in
                     DIR/agent/config. kill, stop, start and logs take `agent` for N
-  --size N          how many nodes the first `up`, or `restore`, makes    (default: 3)
-  --bin DIR         use the programs that are there    (default: build them)
+  --size N          the number of nodes that the first `up`, or `restore`, creates    (default: 3)
+  --bin DIR         use the prebuilt programs in DIR    (default: build them)
   --without-users, --skip-hash-check    as for `kvctl snapshot restore`
 TEXT
 }
@@ -140,7 +140,7 @@ install_missing() {
     case $code in
     0) ;;
     2) exit 2 ;;
-    *) die "could not install what building needs; see $dir/apt.log" ;;
+    *) die "cannot install the build dependencies; see $dir/apt.log" ;;
     esac
 }
 
@@ -157,7 +157,7 @@ build() {
         Scripts/swiftpm.sh build release "$goal" 2>&1 || exit
     done) | tee "$log" | progress; then
         tail -n 20 "$log" >&2
-        die "the build failed; the whole log is in $log"
+        die "the build failed; the full log is in $log"
     fi
 }
 
@@ -199,14 +199,14 @@ make_authority() {
     [ ! -e "$dir/tls/ca.pem" ] || return 0
     local n
     for n in $(seq 1 "$max_nodes"); do
-        [ ! -e "$dir/n$n" ] || die "the nodes in $dir began without TLS; docs/guides/security.md says how to go over"
+        [ ! -e "$dir/n$n" ] || die "the nodes in $dir were created without TLS; to migrate them, see docs/guides/security.md"
     done
-    command -v openssl >/dev/null || die "openssl is missing; install it, or leave out --tls"
+    command -v openssl >/dev/null || die "openssl is missing; install it, or omit --tls"
     mkdir -p "$dir/tls"
     # Only its owner may read keys.
     (umask 077 && openssl req -x509 -days 365 -subj "/CN=Martlet cluster.sh" "${new_key[@]}" \
         -keyout "$dir/tls/ca.key" -out "$dir/tls/ca.new" 2>"$dir/tls/log") ||
-        die "openssl made no authority; see $dir/tls/log"
+        die "openssl failed to create the CA; see $dir/tls/log"
     mv "$dir/tls/ca.new" "$dir/tls/ca.pem"
 }
 
@@ -217,7 +217,7 @@ make_certificate() {
     (umask 077 && openssl req -new -subj "/CN=n$1" "${new_key[@]}" -keyout "$name.key" -out "$name.csr" &&
         openssl x509 -req -days 365 -in "$name.csr" -CA "$dir/tls/ca.pem" -CAkey "$dir/tls/ca.key" \
             -CAcreateserial -extfile <(echo "subjectAltName=DNS:localhost,IP:127.0.0.1") \
-            -out "$name.pem") >>"$dir/tls/log" 2>&1 || die "openssl made no certificate; see $dir/tls/log"
+            -out "$name.pem") >>"$dir/tls/log" 2>&1 || die "openssl failed to create a certificate; see $dir/tls/log"
 }
 
 # One word a line. Clients need only the authority's certificate; nodes show one another their own.
@@ -316,14 +316,14 @@ leader() {
         running_pid "$n" >/dev/null || continue
         if [ "$(status_field "$n" role)" = leader ]; then echo "$n"; return; fi
     done
-    die "no node says that it leads"
+    die "the cluster has no leader; see: Scripts/cluster.sh status"
 }
 
 pick() {
     case ${1:-} in
     leader) leader ;;
-    [1-9]) nodes | grep -qx "$1" || die "there is no node $1, but $(node_list)"; echo "$1" ;;
-    *) die "which node? $(node_list), or leader" ;;
+    [1-9]) nodes | grep -qx "$1" || die "there is no node $1; the nodes are $(node_list)"; echo "$1" ;;
+    *) die "name a node: $(node_list), or leader" ;;
     esac
 }
 
@@ -331,7 +331,7 @@ pick_process() { if [ "${1:-}" = agent ] && has_agent; then echo agent; else pic
 
 signal_node() {
     local n=$1 signal=$2 pid tries=0
-    pid=$(running_pid "$n") || die "node $n doesn't run"
+    pid=$(running_pid "$n") || die "node $n is not running"
     kill "-$signal" "$pid"
     while running_pid "$n" >/dev/null; do
         tries=$((tries + 1))
@@ -357,7 +357,7 @@ agent_serves() (
 
 start_agent() {
     if ! running_pid agent >/dev/null; then
-        [ -x "$(bin)/kvagent" ] || die "$(bin)/kvagent is missing; build it, or leave out --bin"
+        [ -x "$(bin)/kvagent" ] || die "$(bin)/kvagent is missing; build it, or omit --bin"
         require_ports "the agent" "$(agent_http_port)" "$(agent_dns_port)"
         mkdir -p "$dir"/agent/{state,config/{services,templates,ports}}
         spawn agent "$(bin)/kvagent" --endpoints "$(endpoints)" --node local --address 127.0.0.1 \
@@ -368,7 +368,7 @@ start_agent() {
     until agent_serves; do
         if ! running_pid agent >/dev/null || [ $SECONDS -ge $deadline ]; then
             tail -n 20 "$(log_file agent)" >&2 || true
-            die "the agent does not serve; its whole log is in $(log_file agent)"
+            die "the agent does not serve; its log is in $(log_file agent)"
         fi
         sleep 0.1
     done
@@ -382,7 +382,7 @@ ctl() { "$(bin)/kvctl" --endpoints "$(endpoints)" --command-timeout 10s "$@"; }
 wait_vote() {
     local deadline=$((SECONDS + wait_seconds))
     until [[ $(node_status "$1") != *'"isLearner":true'* ]]; do
-        [ $SECONDS -lt $deadline ] || die "node $1 has no vote after $wait_seconds s; see $(log_file "$1")"
+        [ $SECONDS -lt $deadline ] || die "node $1 is not a voter after $wait_seconds s; see $(log_file "$1")"
         sleep 0.1
     done
 }
@@ -395,7 +395,7 @@ add_node() {
     local n=1 present
     present=$(nodes)
     while grep -qx "$n" <<<"$present"; do n=$((n + 1)); done
-    [ "$n" -le "$max_nodes" ] || die "there are $max_nodes nodes, more don't fit"
+    [ "$n" -le "$max_nodes" ] || die "the cluster already has the maximum of $max_nodes nodes"
     forget_node "$n"
     ctl member add "n$n" --peer-urls="$(peer_url "$n")" >/dev/null
     # shellcheck disable=SC2086
@@ -404,7 +404,7 @@ add_node() {
     launch "$n"
     wait_ready "$n"
     wait_vote "$n"
-    say "n$n runs and votes, at $(client_url "$n")"
+    say "n$n is running as a voter at $(client_url "$n")"
 }
 
 remove_node() {
@@ -415,13 +415,13 @@ remove_node() {
     # It hears of it and ends by itself.
     while pid=$(running_pid "$n"); do
         tries=$((tries + 1))
-        [ $tries -le 200 ] || die "n$n (pid $pid) was removed and doesn't end; see $(log_file "$n")"
+        [ $tries -le 200 ] || die "n$n (pid $pid) was removed but has not exited; see $(log_file "$n")"
         sleep 0.05
     done
     # shellcheck disable=SC2046
     set_nodes $(nodes | grep -vx "$n")
     forget_node "$n"
-    say "n$n is no member any more, and its data is gone"
+    say "n$n was removed, and its data was deleted"
 }
 
 replace_node() {
@@ -431,11 +431,11 @@ replace_node() {
         if [ "$other" != "$n" ] && running_pid "$other" >/dev/null; then others=$((others + 1)); fi
     done
     [ $((2 * others)) -gt "$all" ] ||
-        die "without n$n only $others of $all nodes run, no majority: its data would be lost for good"
+        die "without n$n, only $others of $all nodes are running, which is no quorum; start the others before you delete its data"
     if running_pid "$n" >/dev/null; then signal_node "$n" KILL; fi
     rm -rf "$dir/n$n"
     touch "$(joined_file "$n")"
-    say "n$n was killed, and its data is gone"
+    say "n$n was killed, and its data was deleted"
     : >"$output"
     ctl member replace "n$n" >"$output" &
     replacing=$!
@@ -451,11 +451,11 @@ replace_node() {
 
 restore_cluster() {
     local source=$1 n
-    [ -n "$source" ] || die "restore what? a snapshot, or a stopped node's data directory"
+    [ -n "$source" ] || die "restore needs a snapshot or a stopped node's data directory"
     for n in $(seq 1 "$max_nodes"); do
-        ! running_pid "$n" >/dev/null || die "node $n runs; first: Scripts/cluster.sh down"
+        ! running_pid "$n" >/dev/null || die "node $n is running; first run: Scripts/cluster.sh down"
         [ ! -e "$dir/n$n" ] ||
-            die "$dir/n$n has data; first: Scripts/cluster.sh clean, or choose another --dir"
+            die "$dir/n$n has data; first run: Scripts/cluster.sh clean, or choose another --dir"
     done
     # shellcheck disable=SC2046
     set_nodes $(seq 1 "$size")
@@ -542,7 +542,7 @@ drill() {
     python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
         { say "cluster.sh: drills need Python 3.11 or later; install python3" >&2; exit 2; }
     if [ -n "$base_port" ] || [ "$tls $agent $size" != "no no 3" ]; then
-        say "cluster.sh: a drill lays out its own cluster; leave out --base-port, --size, --tls and --agent" >&2
+        say "cluster.sh: a drill creates its own cluster; omit --base-port, --size, --tls and --agent" >&2
         exit 64
     fi
     local run=(env "PYTHONPATH=$root/Scripts" python3 -BP -m drill --dir "$dir" --bin "$(bin)" "$@")
@@ -582,7 +582,7 @@ while [ $# -gt 0 ]; do
 done
 case $dir in /*) ;; *) dir="$PWD/$dir" ;; esac
 case $bin in "" | /*) ;; *) bin="$PWD/$bin" ;; esac
-case $size in [1-9]) ;; *) die "--size is 1 to $max_nodes" ;; esac
+case $size in [1-9]) ;; *) die "--size must be from 1 to $max_nodes" ;; esac
 # For kvctl, which this script asks.
 if [ "$(scheme)" = https ]; then export MARTLET_CACERT="$dir/tls/ca.pem"; fi
 
@@ -633,12 +633,12 @@ status) show_status ;;
 kill)
     n=$(pick_process "$argument")
     signal_node "$n" KILL
-    say "$(name "$n") killed; bring it back with: Scripts/cluster.sh start $n"
+    say "$(name "$n") killed; restart it with: Scripts/cluster.sh start $n"
     ;;
 stop)
     n=$(pick_process "$argument")
     signal_node "$n" TERM
-    say "$(name "$n") stopped; bring it back with: Scripts/cluster.sh start $n"
+    say "$(name "$n") stopped; restart it with: Scripts/cluster.sh start $n"
     ;;
 start)
     n=$(pick_process "$argument")
@@ -648,7 +648,7 @@ start)
         launch "$n"
         wait_ready "$n"
     fi
-    say "$(name "$n") runs"
+    say "$(name "$n") is running"
     ;;
 add) add_node ;;
 remove)
@@ -686,9 +686,9 @@ TEXT
     ;;
 clean)
     for n in $(seq 1 "$max_nodes"); do
-        ! running_pid "$n" >/dev/null || die "node $n runs; first: Scripts/cluster.sh down"
+        ! running_pid "$n" >/dev/null || die "node $n is running; first run: Scripts/cluster.sh down"
     done
-    ! running_pid agent >/dev/null || die "the agent runs; first: Scripts/cluster.sh down"
+    ! running_pid agent >/dev/null || die "the agent is running; first run: Scripts/cluster.sh down"
     # The definitions in agent/config are the user's own files.
     rm -rf "$dir/agent/state" "$(log_file agent)" "$(pid_file agent)"
     count=$(nodes | wc -l)

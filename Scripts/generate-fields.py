@@ -185,7 +185,7 @@ def main():
         TABLE.parent.mkdir(exist_ok=True)
         TABLE.write_text(text)
     elif text != TABLE.read_text():
-        sys.exit(f"{TABLE.name} isn't what the .proto files say: run Scripts/generate-fields.py")
+        sys.exit(f"{TABLE.name} is out of date with the .proto files; run Scripts/generate-fields.py")
 
 
 main()

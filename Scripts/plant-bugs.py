@@ -26,7 +26,7 @@ def bugs():
             number, title = heading.split(" ", 1)
             places = re.findall(r"^-- (\S+)\n<<<\n(.*?)\n===\n(.*?)\n>>>$", body, flags=re.M | re.S)
             if not places:
-                sys.exit(f"{text.name}: bug {number} has no place")
+                sys.exit(f"{text.name}: bug {number} does not match the source")
             if int(number) in found:
                 sys.exit(f"{text.name}: bug {number} stands twice")
             found[int(number)] = (title, places)
@@ -85,7 +85,7 @@ def main():
     original = dict(sources)
     plant(sources, all_bugs)
     if sys.argv[1:] == ["--check"]:
-        print(f"{len(all_bugs)} planted bugs have their places")
+        print(f"{len(all_bugs)} planted bugs match the source")
         return
     if len(sys.argv) != 2:
         sys.exit(__doc__)

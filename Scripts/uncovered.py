@@ -69,8 +69,8 @@ def main():
         print(f"{name}:{line}: {text}")
     for reason in known:
         if not reason.uses:
-            print(f"fits nothing any more: {reason.text}")
-    print(f"{left} places without a reason, {sum(reason.uses for reason in known)} with one")
+            print(f"no longer matches any code: {reason.text}")
+    print(f"{left} uncovered regions without a reason, {sum(reason.uses for reason in known)} with one")
 
 
 if __name__ == "__main__":

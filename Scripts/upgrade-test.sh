@@ -21,7 +21,7 @@ while (($#)); do
     --base-port) port=${2:?--base-port needs a port}; shift ;;
     *)
         if [ -z "${versions[${1%%=*}]-}" ]; then
-            echo "upgrade-test.sh: $1 is no option and no release (${!versions[*]}); see --help" >&2
+            echo "upgrade-test.sh: $1 is neither an option nor a release (${!versions[*]}); see --help" >&2
             exit 64
         fi
         releases+=("${1%%=*}")
@@ -78,16 +78,16 @@ await() {
         if grep -qs "$1" "$folder"/cluster/*.log; then return; fi
         sleep 0.1
     done
-    echo "no log says: $1" >&2
+    echo "no log contains: $1" >&2
     return 1
 }
 
 expect_rejection() {
-    await "version $newest of the cluster's rules"
+    await "cluster version raised to $newest"
     cluster "$new" stop 1 >/dev/null
     cluster "$folder/released" start 1 >/dev/null 2>&1 || true
     # The others reject it, unless it has already stopped at its own log.
-    await "runs a version that can't follow this cluster\|has gone on to version $newest"
+    await "runs a release that does not support cluster version $newest\|has gone on to version $newest"
     echo "$1 is rejected"
     cluster "$new" stop 1 >/dev/null 2>&1 || true
     cluster "$new" start 1 >/dev/null
@@ -131,8 +131,8 @@ upgrade_from() (
 newest_version() (
     rm -rf "$folder/cluster"
     trap 'cluster "$new" down >/dev/null' EXIT
-    cluster "$new" up >/dev/null && await "of the cluster's rules" &&
-        sed -n 's/.*all members follow version \([0-9]*\).*/\1/p' "$folder"/cluster/*.log | tail -1
+    cluster "$new" up >/dev/null && await "cluster version raised" &&
+        sed -n 's/.*cluster version raised to \([0-9]*\).*/\1/p' "$folder"/cluster/*.log | tail -1
 )
 
 if [ -z "$new" ]; then

@@ -16,7 +16,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} member(s) are down or out of the others' reach."
+          summary: "{{ $labels.job }}: {{ $value }} member(s) are down or unreachable from their peers."
 
       - alert: MartletNoQuorum
         expr: |
@@ -29,7 +29,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: no majority of the members is up; nothing can be written."
+          summary: "{{ $labels.job }}: the cluster has no quorum and cannot accept writes."
 
       - alert: MartletNoLeader
         expr: etcd_server_has_leader{job=~".*(martlet|etcd).*"} == 0
@@ -37,7 +37,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} knows no leader."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has no leader."
 
       - alert: MartletLeaderChanges
         expr: |
@@ -48,7 +48,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} changes of the leader in 15 minutes."
+          summary: "{{ $labels.job }}: {{ $value }} leader changes in 15 minutes."
 
       - alert: MartletCallsFail
         expr: |
@@ -65,7 +65,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} % of {{ $labels.grpc_method }} fail at {{ $labels.instance }}."
+          summary: "{{ $labels.job }}: {{ $value }} % of {{ $labels.grpc_method }} requests fail on {{ $labels.instance }}."
 
       - alert: MartletManyCallsFail
         expr: |
@@ -82,7 +82,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} % of {{ $labels.grpc_method }} fail at {{ $labels.instance }}."
+          summary: "{{ $labels.job }}: {{ $value }} % of {{ $labels.grpc_method }} requests fail on {{ $labels.instance }}."
 
       - alert: MartletCallsSlow
         expr: |
@@ -97,7 +97,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: one of 100 {{ $labels.grpc_method }} takes {{ $value }} s at {{ $labels.instance }}."
+          summary: "{{ $labels.job }}: the p99 latency of {{ $labels.grpc_method }} requests is {{ $value }} s on {{ $labels.instance }}."
 
       - alert: MartletPeersSlow
         expr: |
@@ -108,7 +108,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} waits {{ $value }} s for member {{ $labels.To }}."
+          summary: "{{ $labels.job }}: the p99 round-trip time from {{ $labels.instance }} to member {{ $labels.To }} is {{ $value }} s."
 
       - alert: MartletWritesFail
         expr: rate(etcd_server_proposals_failed_total{job=~".*(martlet|etcd).*"}[15m]) > 5
@@ -116,7 +116,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} writes a second end without an outcome at {{ $labels.instance }}."
+          summary: "{{ $labels.job }}: {{ $value }} proposals per second fail on {{ $labels.instance }}."
 
       - alert: MartletDiskSlow
         expr: |
@@ -127,7 +127,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value }} s for a write."
+          summary: "{{ $labels.job }}: the p99 disk sync latency of {{ $labels.instance }} is {{ $value }} s."
 
       - alert: MartletDiskVerySlow
         expr: |
@@ -138,7 +138,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value }} s for a write."
+          summary: "{{ $labels.job }}: the p99 disk sync latency of {{ $labels.instance }} is {{ $value }} s."
 
       - alert: MartletDiskStalled
         expr: martlet_disk_stalled{job=~".*(martlet|etcd).*"} == 1
@@ -146,7 +146,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} does not complete writes."
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has stalled."
 
       # A full budget stays above 7/8, or falls to 3/4 each time that connections are closed.
       - alert: MartletClientMemoryFull
@@ -159,7 +159,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: clients fill the memory budget of {{ $labels.instance }}."
+          summary: "{{ $labels.job }}: clients have exhausted the memory budget of {{ $labels.instance }}."
 
       - alert: MartletQuotaNearlyUsed
         expr: |
@@ -169,7 +169,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value }} % of its quota; at 100 % it refuses writes."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value }} % of its quota; at 100 % it rejects writes."
 
       - alert: MartletQuotaSoonUsed
         expr: |
@@ -183,14 +183,14 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} reaches its quota within 4 hours, history not counted."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} will reach its quota within 4 hours, not counting history."
 
       - alert: MartletDataDiffers
         expr: martlet_alarm_active{job=~".*(martlet|etcd).*", kind="corrupt"} == 1
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} says that a member's data differs from the others'."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} reports a corruption alarm: a member's data has diverged."
 
       - alert: MartletCertificateExpiresSoon
         expr: |
@@ -199,7 +199,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: the {{ $labels.use }} certificate of {{ $labels.instance }} has less than 14 days left."
+          summary: "{{ $labels.job }}: the {{ $labels.use }} certificate of {{ $labels.instance }} expires within 14 days."
 
       - alert: MartletCertificateExpiresVerySoon
         expr: |
@@ -208,7 +208,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }}: the {{ $labels.use }} certificate of {{ $labels.instance }} has less than a day left."
+          summary: "{{ $labels.job }}: the {{ $labels.use }} certificate of {{ $labels.instance }} expires within a day."
 
       - alert: MartletMemberLags
         expr: martlet_peer_lag_seconds{job=~".*(martlet|etcd).*"} > 10
@@ -216,7 +216,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: member {{ $labels.To }} lacks the writes of the last {{ $value }} s."
+          summary: "{{ $labels.job }}: the replication lag of member {{ $labels.To }} is {{ $value }} s."
 
       - alert: MartletDiskNearlyFull
         expr: martlet_disk_free_bytes{job=~".*(martlet|etcd).*"} < 1024 * 1024 * 1024
@@ -234,4 +234,4 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} open files and will turn clients away."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} open files and will soon reject connections."

@@ -20,14 +20,14 @@ tests:
         exp_alerts:
           - exp_labels: {job: martlet, severity: warning}
             exp_annotations:
-              summary: "martlet: 1 member(s) are down or out of the others' reach."
+              summary: "martlet: 1 member(s) are down or unreachable from their peers."
       - {eval_time: 30m, alertname: MartletNoQuorum}
       - eval_time: 40m
         alertname: MartletNoQuorum
         exp_alerts:
           - exp_labels: {job: martlet, severity: critical}
             exp_annotations:
-              summary: "martlet: no majority of the members is up; nothing can be written."
+              summary: "martlet: the cluster has no quorum and cannot accept writes."
 
   - name: all members are down
     interval: 1m
@@ -40,7 +40,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: etcd, severity: critical}
             exp_annotations:
-              summary: "etcd: no majority of the members is up; nothing can be written."
+              summary: "etcd: the cluster has no quorum and cannot accept writes."
 
   - name: a member that is up and out of the others' reach
     interval: 1m
@@ -55,7 +55,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: martlet, severity: warning}
             exp_annotations:
-              summary: "martlet: 1 member(s) are down or out of the others' reach."
+              summary: "martlet: 1 member(s) are down or unreachable from their peers."
 
   - name: leaders that come and go
     interval: 1m
@@ -70,12 +70,12 @@ tests:
         alertname: MartletNoLeader
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: critical}
-            exp_annotations: {summary: "martlet: a knows no leader."}
+            exp_annotations: {summary: "martlet: a has no leader."}
       - eval_time: 30m
         alertname: MartletLeaderChanges
         exp_alerts:
           - exp_labels: {job: martlet, severity: warning}
-            exp_annotations: {summary: "martlet: 15 changes of the leader in 15 minutes."}
+            exp_annotations: {summary: "martlet: 15 leader changes in 15 minutes."}
 
   - name: calls that fail, slow ones, and writes without an outcome
     interval: 1m
@@ -97,22 +97,22 @@ tests:
         alertname: MartletCallsFail
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, grpc_service: s, grpc_method: Put, severity: warning}
-            exp_annotations: {summary: "martlet: 10 % of Put fail at a."}
+            exp_annotations: {summary: "martlet: 10 % of Put requests fail on a."}
       - eval_time: 20m
         alertname: MartletManyCallsFail
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, grpc_service: s, grpc_method: Put, severity: critical}
-            exp_annotations: {summary: "martlet: 10 % of Put fail at a."}
+            exp_annotations: {summary: "martlet: 10 % of Put requests fail on a."}
       - eval_time: 20m
         alertname: MartletCallsSlow
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, grpc_service: s, grpc_method: Put, severity: critical}
-            exp_annotations: {summary: "martlet: one of 100 Put takes 0.4975 s at a."}
+            exp_annotations: {summary: "martlet: the p99 latency of Put requests is 0.4975 s on a."}
       - eval_time: 40m
         alertname: MartletWritesFail
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: warning}
-            exp_annotations: {summary: "martlet: 10 writes a second end without an outcome at a."}
+            exp_annotations: {summary: "martlet: 10 proposals per second fail on a."}
 
   - name: a member that falls behind
     interval: 1m
@@ -126,7 +126,7 @@ tests:
         alertname: MartletMemberLags
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, To: c, severity: warning}
-            exp_annotations: {summary: "martlet: member c lacks the writes of the last 600 s."}
+            exp_annotations: {summary: "martlet: the replication lag of member c is 600 s."}
 
   - name: a slow disk and a slow network
     interval: 1m
@@ -148,17 +148,17 @@ tests:
         alertname: MartletDiskSlow
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: warning}
-            exp_annotations: {summary: "martlet: the disk of a takes 1.99 s for a write."}
+            exp_annotations: {summary: "martlet: the p99 disk sync latency of a is 1.99 s."}
       - eval_time: 20m
         alertname: MartletDiskVerySlow
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: critical}
-            exp_annotations: {summary: "martlet: the disk of a takes 1.99 s for a write."}
+            exp_annotations: {summary: "martlet: the p99 disk sync latency of a is 1.99 s."}
       - eval_time: 20m
         alertname: MartletPeersSlow
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, To: b, severity: warning}
-            exp_annotations: {summary: "martlet: a waits 0.398 s for member b."}
+            exp_annotations: {summary: "martlet: the p99 round-trip time from a to member b is 0.398 s."}
 
   - name: space that runs out
     interval: 1m
@@ -183,12 +183,12 @@ tests:
         alertname: MartletQuotaNearlyUsed
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: critical}
-            exp_annotations: {summary: "martlet: a uses 96 % of its quota; at 100 % it refuses writes."}
+            exp_annotations: {summary: "martlet: a uses 96 % of its quota; at 100 % it rejects writes."}
       - eval_time: 20m
         alertname: MartletQuotaSoonUsed
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: warning}
-            exp_annotations: {summary: "martlet: a reaches its quota within 4 hours, history not counted."}
+            exp_annotations: {summary: "martlet: a will reach its quota within 4 hours, not counting history."}
       - eval_time: 12m
         alertname: MartletDiskNearlyFull
         exp_alerts:
@@ -198,13 +198,13 @@ tests:
         alertname: MartletManyOpenFiles
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: warning}
-            exp_annotations: {summary: "martlet: a has 900 open files and will turn clients away."}
+            exp_annotations: {summary: "martlet: a has 900 open files and will soon reject connections."}
       - {eval_time: 9m, alertname: MartletDataDiffers}
       - eval_time: 12m
         alertname: MartletDataDiffers
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, kind: corrupt, severity: critical}
-            exp_annotations: {summary: "martlet: a says that a member's data differs from the others'."}
+            exp_annotations: {summary: "martlet: a reports a corruption alarm: a member's data has diverged."}
 
   - name: certificates near their expiry
     interval: 1m
@@ -219,13 +219,13 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, use: peer, severity: warning}
-            exp_annotations: {summary: "martlet: the peer certificate of a has less than 14 days left."}
+            exp_annotations: {summary: "martlet: the peer certificate of a expires within 14 days."}
       - {alertname: MartletCertificateExpiresVerySoon, eval_time: 10m}
       - alertname: MartletCertificateExpiresVerySoon
         eval_time: 40m
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, use: peer, severity: critical}
-            exp_annotations: {summary: "martlet: the peer certificate of a has less than a day left."}
+            exp_annotations: {summary: "martlet: the peer certificate of a expires within a day."}
 
   - name: a stalled disk, and client memory that is full for long, repeatedly or briefly
     interval: 1m
@@ -246,15 +246,15 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: critical}
-            exp_annotations: {summary: "martlet: the disk of a does not complete writes."}
+            exp_annotations: {summary: "martlet: the disk of a has stalled."}
       - {alertname: MartletClientMemoryFull, eval_time: 4m}
       - alertname: MartletClientMemoryFull
         eval_time: 12m
         exp_alerts:
           - exp_labels: {job: martlet, instance: a, severity: warning}
-            exp_annotations: {summary: "martlet: clients fill the memory budget of a."}
+            exp_annotations: {summary: "martlet: clients have exhausted the memory budget of a."}
           - exp_labels: {job: martlet, instance: b, severity: warning}
-            exp_annotations: {summary: "martlet: clients fill the memory budget of b."}
+            exp_annotations: {summary: "martlet: clients have exhausted the memory budget of b."}
 
   - name: a cluster in order
     interval: 1m

@@ -129,7 +129,7 @@ def writes(variant: str) -> Iterator[None]:
 def rolling_restart(variant: str) -> None:
     before = members()
     with writes(variant):
-        edit("base/kustomization.yaml", "newTag: 0.1.0", "newTag: next")
+        edit("base/kustomization.yaml", "newTag: 0.4.0", "newTag: next")
         script = example("kubernetes.md", "upgrade").replace("kubernetes/base", f"kubernetes/{variant}")
         with subprocess.Popen(["bash", "-ec", PREAMBLE + script], stdout=subprocess.DEVNULL) as rollout:
             fewest = 3

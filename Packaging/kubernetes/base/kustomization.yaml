@@ -11,7 +11,7 @@ resources:
 images:
   - name: martlet
     newName: martlet
-    newTag: 0.1.0
+    newTag: 0.4.0
 # A change here restarts the members, one at a time.
 configMapGenerator:
   - name: martlet

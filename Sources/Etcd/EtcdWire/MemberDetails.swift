@@ -5,6 +5,10 @@
 public struct MemberDetails: Equatable, Sendable {
     /// The member's release.
     public var version: String?
+    /// The commit that the member was built from, if its build recorded one.
+    public var commit: String?
+    /// The cluster version that the member has applied.
+    public var clusterVersion: UInt64?
     /// The member's wall clock time at the response, in microseconds since 1970.
     public var wallClockMicroseconds: UInt64?
     /// The earliest expiry among the member's TLS certificates, in seconds since 1970.
@@ -75,6 +79,8 @@ public struct MemberDetails: Equatable, Sendable {
         static let freeDisk: UInt32 = 1_010
         static let kept: UInt32 = 1_011
         static let diskStalled: UInt32 = 1_012
+        static let commit: UInt32 = 1_013
+        static let clusterVersion: UInt32 = 1_014
         static let emptyPasswordUsers: UInt32 = 1_020
         static let memoryLimit: UInt32 = 1_021
         static let memoryBudget: UInt32 = 1_022
@@ -108,6 +114,8 @@ public struct MemberDetails: Equatable, Sendable {
         add(Field.freeDisk, freeDiskBytes)
         add(Field.kept, keptBytes)
         WireWriter.appendBool(Field.diskStalled, isDiskStalled, to: &message)
+        WireWriter.appendString(Field.commit, commit ?? "", to: &message)
+        add(Field.clusterVersion, clusterVersion)
         if let emptyPasswordUsers {
             let list = WireWriter.beginMessage(Field.emptyPasswordUsers, to: &message)
             for name in emptyPasswordUsers { WireWriter.appendString(1, name, to: &message) }
@@ -134,6 +142,8 @@ public struct MemberDetails: Equatable, Sendable {
         while let tag = try reader.nextTag() {
             switch tag.fieldNumber {
             case Field.version: version = try Self.text(&reader, tag)
+            case Field.commit: commit = try Self.text(&reader, tag)
+            case Field.clusterVersion: clusterVersion = try reader.readUInt64(tag)
             case Field.wallClock: wallClockMicroseconds = try reader.readUInt64(tag)
             case Field.certificateNotAfter: certificateNotAfter = try reader.readUInt64(tag)
             case Field.expiringCertificate: expiringCertificate = try Self.text(&reader, tag)

@@ -331,7 +331,9 @@ final class EtcdService: GRPCService {
         details.clientMemoryLimitBytes = UInt64(budget.limitBytes)
         details.clientMemoryBytes = UInt64(budget.usedBytes)
         details.memoryBudgetBytes = MemoryLimit.current.dataBytes(beside: budget.limitBytes)
-        details.isDiskStalled = replica.status.isDiskStalled
+        let status: MemberStatus = replica.status
+        details.isDiskStalled = status.isDiskStalled
+        details.clusterVersion = UInt64(status.rulesVersion)
         host.addClusterDetails(&details)
         if replica.refusal(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users

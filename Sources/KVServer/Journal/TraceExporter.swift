@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import NIOCore
 import NIOHTTP1
+import Release
 import SecureTransport
 import ServiceProcess
 import SocketTransport
@@ -153,7 +154,7 @@ private final class CollectorCall: ChannelInboundHandler, @unchecked Sendable {
             (
                 "content-type",
                 settings.encoding == .json ? "application/json" : "application/x-protobuf"
-            ), ("user-agent", "martlet/\(Version.martlet)"), ("connection", "close"),
+            ), ("user-agent", "martlet/\(Release.version)"), ("connection", "close"),
         ])
         for header in settings.headers { headers.add(name: header.name, value: header.text) }
         let head = HTTPRequestHead(

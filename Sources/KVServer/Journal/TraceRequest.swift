@@ -1,9 +1,10 @@
 import EtcdWire
 import JSONCoding
+import Release
 
 /// Encodes a batch of spans as OTLP's `ExportTraceServiceRequest`.
 struct TraceRequest {
-    private static let scope = (name: "martlet", version: Version.martlet)
+    private static let scope = (name: "martlet", version: Release.version)
     /// OTLP's span status code for an error.
     private static let errorStatus: UInt64 = 2
 

@@ -1,5 +1,6 @@
 import HTTP2
 import NIOCore
+import Release
 import SecureTransport
 import Settings
 
@@ -178,7 +179,7 @@ struct TraceSettingsReader {
             NamedText(
                 name: "service.name",
                 text: given.given("distributed-tracing-service-name")?.text ?? "martlet"),
-            NamedText(name: "service.version", text: Version.martlet),
+            NamedText(name: "service.version", text: Release.version),
             NamedText(
                 name: "service.instance.id",
                 text: given.given("distributed-tracing-instance-id")?.text ?? memberName),

@@ -3,6 +3,7 @@ import Glibc
 import KVCore
 import NIOHTTP1
 import RaftCore
+import Release
 import Replica
 
 /// Serves `/metrics` by collecting the counters of all components.
@@ -49,7 +50,8 @@ struct MemberMetrics {
         text.add(.proposalsPending, UInt64(status.pendingWrites))
         text.add(.proposalsFailed, replica.callCounts.failedWrites)
         text.add(.serverVersion, [(["server_version": Version.etcdAPI], 1)])
-        text.add(.buildInfo, [(["version": Version.martlet], 1)])
+        text.add(.buildInfo, [(["version": Release.version, "commit": Release.commit ?? ""], 1)])
+        text.add(.clusterVersion, UInt64(status.rulesVersion))
         text.add(.term, status.term)
         text.add(.revision, UInt64(clamping: status.revision))
         text.add(

@@ -98,7 +98,9 @@ extension Metric {
     // MARK: - Martlet metrics
 
     static let buildInfo = Metric(
-        .gauge, "martlet_build_info", "Martlet's release, as a label; always 1.")
+        .gauge, "martlet_build_info", "Martlet's release and commit, as labels; always 1.")
+    static let clusterVersion = Metric(
+        .gauge, "martlet_cluster_version", "The cluster version that this member has applied.")
     static let term = Metric(.gauge, "martlet_raft_term", "The current Raft term.")
     static let revision = Metric(
         .gauge, "martlet_revision", "The current revision of this member's store.")

@@ -173,7 +173,7 @@ enum FlagTable {
                 revision mode. 0 retains everything while space allows.
                 """)),
         Flag(
-            "kept-changes-days", .history, .number, usual: "90",
+            "change-history-days", older: ["kept-changes-days"], .history, .number, usual: "90",
             .honoured(
                 """
                 Retention of the change history in days, regardless of compaction; 0 for no \

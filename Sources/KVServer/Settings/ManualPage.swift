@@ -1,8 +1,10 @@
+import Release
+
 /// Generates the man page kvserver(8).
 enum ManualPage {
     static var text: String {
         var lines = [
-            #".TH KVSERVER 8 "" "Martlet \#(Version.martlet)" "Martlet""#, ".SH NAME",
+            #".TH KVSERVER 8 "" "Martlet \#(Release.version)" "Martlet""#, ".SH NAME",
             #"kvserver \- a member of a replicated key-value store with the etcd v3 API"#,
             ".SH SYNOPSIS",
         ]

@@ -72,7 +72,7 @@ extension ServerConfiguration {
             replica: try Self.replica(settings))
         replica.history.retention = autoCompaction?.retention ?? .everything
         replica.keptMilliseconds =
-            UInt64(try settings.number("kept-changes-days", in: 0...100_000)) * 86_400_000
+            UInt64(try settings.number("change-history-days", in: 0...100_000)) * 86_400_000
         if settings.given("listen-metrics-urls") != nil {
             listenMonitoring = try list("listen-metrics-urls")
             if let twice = listenMonitoring.first(sharedWith: listenClients + listenPeers) {

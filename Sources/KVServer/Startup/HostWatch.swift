@@ -2,6 +2,7 @@ import DataDirectory
 import EtcdWire
 import Glibc
 import NIOCore
+import Release
 import ServiceProcess
 import SocketTransport
 
@@ -66,7 +67,7 @@ final class HostWatch: @unchecked Sendable {
     /// The current host details.
     var report: MemberDetails {
         var report = MemberDetails()
-        report.version = Version.martlet
+        (report.version, report.commit) = (Release.version, Release.commit)
         report.wallClockMicroseconds = WallClock.now
         report.syncMicroseconds = syncMicroseconds()
         report.openFileLimit = UInt64(openFiles.limit)

@@ -1,12 +1,15 @@
 import DataDirectory
 import Glibc
 import Logging
+import Release
 import ServiceProcess
 
 /// The entry point of `kvserver`.
 @main
 enum KVServerCommand {
-    static let versionText = "Martlet \(Version.martlet) (etcd API \(Version.etcdAPI))"
+    static let versionText: String =
+        "Martlet \(Release.version) (etcd API \(Version.etcdAPI)"
+        + (Release.commit.map { ", commit \($0))" } ?? ")")
 
     static func main() {
         let arguments = Array(CommandLine.arguments.dropFirst())

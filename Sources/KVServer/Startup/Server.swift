@@ -5,6 +5,7 @@ import KVCore
 import Logging
 import NIOCore
 import RaftCore
+import Release
 import Replica
 import ServiceProcess
 import SocketTransport
@@ -98,7 +99,7 @@ enum Server {
                 "peers": "\(configuration.listenPeers.map(\.description).joined(separator: ","))",
                 "id": "\(String(recovered.identity.memberID, radix: 16))",
                 "cluster": "\(String(recovered.identity.clusterID, radix: 16))",
-                "version": "\(Version.martlet)",
+                "version": "\(Release.version)", "commit": "\(Release.commit ?? "unknown")",
                 "allocator": "\(Allocator.description)",
             ])
         ServiceManager.notify("READY=1", "STATUS=\(fence?.notice ?? "serving")")

@@ -1,5 +1,10 @@
-import Glibc
 import SwiftASN1
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// A point in time in a certificate or revocation list.
 package struct CalendarTime: Equatable, Sendable {

@@ -1,8 +1,13 @@
 import Crypto
-import FoundationEssentials
 import IPAddresses
 import SwiftASN1
 import X509
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// Generates a self-signed certificate, with which `--auto-tls` provides encryption without files.
 package struct SelfSignedCertificate: Sendable {

@@ -1,6 +1,11 @@
-import Glibc
 import NIOCore
 import NIOHPACK
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// Decodes header blocks and caches the results for the last few.
 ///

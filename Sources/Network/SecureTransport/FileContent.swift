@@ -1,5 +1,10 @@
 import FileAccess
-import Glibc
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 extension TLSFile {
     /// The maximum file size. A bundle of all public CAs takes a quarter of it.

@@ -1,4 +1,8 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// A file's identity, size and change time, for detecting that it was replaced or modified.
 package struct FileStamp: Equatable, Sendable {
@@ -21,7 +25,11 @@ package struct FileStamp: Equatable, Sendable {
         device = UInt64(status.st_dev)
         number = UInt64(status.st_ino)
         byteCount = Int64(status.st_size)
-        changedSeconds = status.st_ctim.tv_sec
-        changedNanoseconds = status.st_ctim.tv_nsec
+        #if canImport(Darwin)
+            let changed: timespec = status.st_ctimespec
+        #else
+            let changed: timespec = status.st_ctim
+        #endif
+        (changedSeconds, changedNanoseconds) = (changed.tv_sec, changed.tv_nsec)
     }
 }

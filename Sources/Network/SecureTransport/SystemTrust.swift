@@ -1,7 +1,17 @@
-import FoundationEssentials
-import Glibc
 import NIOSSL
 import Synchronization
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// The CAs that the operating system trusts, plus those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
 enum SystemTrust {

@@ -1,8 +1,13 @@
 import ByteCoding
 import Certificates
-import Glibc
 import NIOSSL
 import Synchronization
+
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// One loaded version of a side's TLS files, with the context from which connections are created.
 package struct TLSMaterial: Sendable {

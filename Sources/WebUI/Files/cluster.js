@@ -123,7 +123,8 @@ class ClusterView {
     const own = [
       ['history', status.historyBytes, size], ['disk free', status.freeDiskBytes, size],
       ['disk sync latency', status.syncMicroseconds, (time) => `${(time / 1000).toFixed(1)} ms`],
-      ['Martlet', status.martletVersion, String],
+      ['release', status.martletVersion, String], ['commit', status.martletCommit, String],
+      ['cluster version', status.clusterVersion, String],
     ].flatMap(([name, value, text]) => value === undefined ? [] : [[name, text(value)]]);
     return [
       ['revision', number(status.header.revision)], ['term', number(status.raftTerm ?? 0)],

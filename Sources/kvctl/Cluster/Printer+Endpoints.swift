@@ -1,3 +1,4 @@
+import EtcdWire
 import JSONCoding
 import KVClient
 import Settings
@@ -96,7 +97,8 @@ extension Printer {
         case .table:
             var table = Table([
                 "ENDPOINT", "ID", "VERSION", "DB SIZE", "IS LEADER", "IS LEARNER", "RAFT TERM",
-                "RAFT INDEX", "RAFT APPLIED INDEX", "ERRORS", "IN USE", "QUOTA",
+                "RAFT INDEX", "RAFT APPLIED INDEX", "ERRORS", "IN USE", "QUOTA", "RELEASE",
+                "CLUSTER VERSION",
             ])
             for (endpoint, status) in answers {
                 let quota =
@@ -105,7 +107,12 @@ extension Printer {
                     case .max, ..<0: "none"
                     case let bytes: Self.size(bytes)
                     }
-                table.add(statusRow(endpoint, status) + [Self.size(status.dbSizeInUse), quota])
+                let details: MemberDetails = status.report
+                table.add(
+                    statusRow(endpoint, status) + [
+                        Self.size(status.dbSizeInUse), quota, details.release ?? "unknown",
+                        details.clusterVersion.map { "\($0)" } ?? "unknown",
+                    ])
             }
             return Array(table.text.utf8)
         }
@@ -134,6 +141,10 @@ extension Printer {
             $0.add("dbSizeInUse", status.dbSizeInUse)
             if status.isLearner { $0.add("isLearner", .bool(true)) }
             $0.add("dbSizeQuota", status.dbSizeQuota)
+            let details: MemberDetails = status.report
+            if let version = details.version { $0.add("martletVersion", .string(version)) }
+            if let commit = details.commit { $0.add("martletCommit", .string(commit)) }
+            if let version = details.clusterVersion { $0.add("clusterVersion", version) }
         }
         return .object([("Endpoint", .string(endpoint.description)), ("Status", content.json)])
     }

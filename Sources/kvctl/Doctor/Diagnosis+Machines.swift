@@ -224,42 +224,6 @@ extension Diagnosis {
             "all clocks are in sync")
     }
 
-    var versions: [Finding] {
-        // What the API's version says every member tells; Martlet's own only those that have one.
-        let own = present.compactMap { member, answer in
-            answer.report.version.map { (member, $0) }
-        }
-        let served = present.map { ($0.state, $0.answer.status.version) }
-        for (versions, isOwn) in [(own, true), (served, false)] {
-            guard let newest = versions.map(\.1).max(by: Self.isOlder) else { continue }
-            let old = versions.filter { Self.isOlder($0.1, newest) }
-            guard !old.isEmpty else { continue }
-            return old.map { member, version in
-                Finding(
-                    check: .versions, verdict: .wrong, member: member.name,
-                    text: "runs \(version), others \(newest)",
-                    remedies: [
-                        Remedy(
-                            isOwn
-                                ? "sudo apt install ./martlet_\(newest)_*.deb"
-                                : "sudo apt install ./martlet_*.deb", on: member.host,
-                            if: "one member after the other")
-                    ])
-            }
-        }
-        return summary(
-            .versions, [], silent: present.filter { $0.answer.report.version == nil }.map(\.state),
-            "all run \(own.first?.1 ?? "the same")")
-    }
-
-    /// Numbers between dots are compared as numbers.
-    private static func isOlder(_ left: String, _ right: String) -> Bool {
-        func parts(_ version: String) -> [Int] {
-            version.split(separator: ".").map { Int($0) ?? 0 }
-        }
-        return parts(left).lexicographicallyPrecedes(parts(right))
-    }
-
     var files: [Finding] {
         let wrong = present.compactMap { member, answer -> Finding? in
             let report = answer.report

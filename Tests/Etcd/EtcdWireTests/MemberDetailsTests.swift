@@ -6,7 +6,7 @@ import Testing
 struct MemberDetailsTests {
     private var full: MemberDetails {
         var report = MemberDetails()
-        report.version = "0.1.0"
+        (report.version, report.commit, report.clusterVersion) = ("0.4.0", "0123abc", 7)
         report.wallClockMicroseconds = 1_700_000_000_000_000
         (report.historyBytes, report.leaseBytes, report.syncMicroseconds) = (7, 0, 900)
         (report.openFiles, report.openFileLimit, report.clientFileLimit) = (40, 1_024, 896)

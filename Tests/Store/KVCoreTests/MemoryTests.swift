@@ -469,7 +469,7 @@ struct LastWillTests {
         _ = member.provisional(7, .put(putRequest("a", "1")))
         let refusal = EtcdError.changeIsWaiting(key: [0x61], lease: 7)
         #expect(
-            refusal.message.contains("kvctl confirm 0000000000000007 --take-back"),
+            refusal.message.contains("kvctl confirm 0000000000000007 --revert"),
             "the lease ID is formatted as kvctl prints it")
         #expect(member.provisional(8, .put(putRequest("a", "2"))).error == refusal)
         #expect(member.provisional(7, .deleteRange(deleteRequest("A", end: "z"))).error == refusal)

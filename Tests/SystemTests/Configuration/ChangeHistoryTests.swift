@@ -157,7 +157,7 @@ struct ChangeHistoryTests {
             try #require(other.errors.split(separator: " ").last)
                 .trimmingCharacters(in: .whitespacesAndNewlines))
         #expect(try harness.kvctl("get", "a").code == 1)
-        let back = try harness.kvctl("confirm", otherID, "--take-back", "-m", "it was needed")
+        let back = try harness.kvctl("confirm", otherID, "--revert", "-m", "it was needed")
         #expect(back.output == "taken back\n")
         #expect(try harness.kvctl("history", "a").output.contains(": taken back, it was needed"))
         #expect(try harness.kvctl("get", "a", "--raw").output == "1")

@@ -67,7 +67,7 @@ struct PackageTests {
         let version = try run("dpkg-deb", ["-f", unpacked.package, "Version"]).output
         #expect(
             try run(unpacked.path("usr/bin/kvagent"), ["--version"]).output
-                == "kvagent version: \(version)")
+                .hasPrefix("kvagent version: \(version)"))
 
         // systemd-analyze reports unknown directives and missing programs.
         let units: [String] = try [

@@ -151,6 +151,7 @@ struct UserTests {
         }
         let denied = try kvctl("alice", "put", "/bob/x", "5")
         #expect(denied.code == 1 && denied.errors.contains("permission denied"), "\(denied.errors)")
+        #expect(denied.errors.contains(#"user "alice" needs write permission on key "/bob/x""#))
 
         let new = cluster.folder.appendingPathComponent("new")
         try FileManager.default.createDirectory(at: new, withIntermediateDirectories: true)

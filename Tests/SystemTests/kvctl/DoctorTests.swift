@@ -313,11 +313,27 @@ struct DoctorTests {
                 let unknown = last.output.split(separator: "\n").filter { $0.hasPrefix("unknown") }
                 #expect(unknown.count == 7, "\(last.output)")
             } else {
-                #expect(found.count == 1 && found[0].contains("e2: runs 3.4.30, others 3.5.1"))
+                #expect(found.count == 1 && found[0].contains("e2: runs API version 3.4.30, but other members run 3.5.1"))
             }
             members.send(SIGKILL)
             _ = try await members.exitCode()
         }
+    }
+
+    @Test("doctor, endpoint status and the metrics show the release and the cluster version")
+    func release() async throws {
+        let cluster = try await cluster(1)
+        let version = ClusterRules.newestVersion
+        let line = #/all members run release 0\.4\.0.*; the cluster version is (\d+)/#
+        try await eventually("the cluster version is raised") {
+            try kvctl(cluster, "doctor").output.firstMatch(of: line).map { UInt32($0.1) } == version
+        }
+        let status = try kvctl(cluster, "endpoint", "status", "-w", "json").output
+        #expect(status.contains(#""martletVersion":"0.4.0""#), "\(status)")
+        #expect(status.contains(#""clusterVersion":\#(version)"#), "\(status)")
+        let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
+        #expect(metrics.contains(#"martlet_build_info{version="0.4.0",commit=""#))
+        #expect(metrics.contains("\nmartlet_cluster_version \(version)\n"))
     }
 
     @Test("has JSON and table output, and finds an endpoint outside the cluster")

@@ -599,6 +599,8 @@ extension MessageShape {
             FieldShape(1010, "freeDiskBytes", .uint64),
             FieldShape(1011, "keptBytes", .uint64),
             FieldShape(1012, "diskStalled", .bool),
+            FieldShape(1013, "martletCommit", .string),
+            FieldShape(1014, "clusterVersion", .uint64),
             FieldShape(1021, "memoryLimitBytes", .uint64),
             FieldShape(1022, "memoryBudgetBytes", .uint64),
             FieldShape(1023, "clientMemoryLimitBytes", .uint64),

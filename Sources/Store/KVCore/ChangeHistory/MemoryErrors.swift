@@ -27,7 +27,7 @@ extension EtcdError {
             message: """
                 martlet: \(String(decoding: key, as: UTF8.self)) already has an unconfirmed \
                 change; first confirm it (kvctl confirm \(id)) or revert it \
-                (kvctl confirm \(id) --take-back)
+                (kvctl confirm \(id) --revert)
                 """)
     }
 

@@ -1,0 +1,57 @@
+import EtcdWire
+
+extension Diagnosis {
+    /// The members that run an older release than others, or serve an older version of the etcd API.
+    var versions: [Finding] {
+        // Every member reports its API version, but etcd and the first release report no release.
+        let releases: [(MemberState, String)] = present.compactMap { member, answer in
+            answer.report.version.map { (member, $0) }
+        }
+        let served: [(MemberState, String)] = present.map { ($0.state, $0.answer.status.version) }
+        for (versions, isRelease) in [(releases, true), (served, false)] {
+            guard let newest: String = versions.map(\.1).max(by: Self.isOlder) else { continue }
+            let outdated: [(MemberState, String)] = versions.filter { Self.isOlder($0.1, newest) }
+            guard !outdated.isEmpty else { continue }
+            let package: String = isRelease ? "martlet_\(newest)_*.deb" : "martlet_*.deb"
+            return outdated.map { member, version in
+                Finding(
+                    check: .versions, verdict: .wrong, member: member.name,
+                    text: """
+                        runs \(isRelease ? "release" : "API version") \(version), but other \
+                        members run \(newest)\(clusterVersionSuffix)
+                        """,
+                    remedies: [
+                        Remedy(
+                            "sudo apt install ./\(package)", on: member.host,
+                            if: "one member at a time")
+                    ])
+            }
+        }
+        return summary(
+            .versions, [], silent: present.filter { $0.answer.report.version == nil }.map(\.state),
+            builds + clusterVersionSuffix)
+    }
+
+    /// Names the common release, or each member's if they were built from different commits.
+    private var builds: String {
+        let releases: [String] = present.map { $0.answer.report.release ?? "unknown" }
+        guard Set(releases).count > 1 else {
+            return "all members run release \(releases.first ?? "unknown")"
+        }
+        return zip(present, releases).map { "\($0.state.name) runs \($1)" }.joined(separator: ", ")
+    }
+
+    /// The highest reported value is the current one, because the cluster version never decreases.
+    private var clusterVersionSuffix: String {
+        present.compactMap { $0.answer.report.clusterVersion }.max()
+            .map { "; the cluster version is \($0)" } ?? ""
+    }
+
+    /// Compares dot-separated version numbers numerically.
+    private static func isOlder(_ left: String, _ right: String) -> Bool {
+        func parts(_ version: String) -> [Int] {
+            version.split(separator: ".").map { Int($0) ?? 0 }
+        }
+        return parts(left).lexicographicallyPrecedes(parts(right))
+    }
+}

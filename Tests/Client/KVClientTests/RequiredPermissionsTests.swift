@@ -1,0 +1,33 @@
+import EtcdMessages
+import Testing
+
+@testable import KVClient
+
+@Suite("The permissions that a denial names")
+struct RequiredPermissionsTests {
+    @Test(
+        "a read names its key, prefix or range",
+        arguments: [
+            (KeyRange.key("a\n"), #"key "a\n""#), (.prefix("a/"), #"prefix "a/""#),
+            (.range("a", "c"), #"range ["a", "c")"#), (.from("a"), #"all keys from "a""#),
+            (.prefix(""), "all keys"),
+        ])
+    func reads(range: KeyRange, keys: String) {
+        let needs = RequiredPermissions.describe(.range, Etcd.RangeRequest.keys(range))
+        #expect(needs == "read permission on \(keys)")
+    }
+
+    @Test("a transaction lists each permission once, and at most four")
+    func transaction() {
+        let puts: [KVTransaction.Operation] = ["a", "a", "b", "c", "d", "e"].map { .put($0, "") }
+        let needs = RequiredPermissions.describe(.txn, KVTransaction(then: puts).request)
+        let listed = ["a", "b", "c", "d"].map { "write permission on key \"\($0)\"" }
+        #expect(needs == listed.joined(separator: ", ") + " and 1 more")
+    }
+
+    @Test("an administrative request needs the root role")
+    func root() {
+        let request = Etcdserverpb_MemberRemoveRequest()
+        #expect(RequiredPermissions.describe(.memberRemove, request) == "the root role")
+    }
+}

@@ -1,0 +1,44 @@
+import ArgumentParser
+import ClientCommand
+import Testing
+
+@testable import kvctl
+
+@Suite("Usage errors")
+struct UsageErrorTests {
+    private func failure(_ line: String) throws -> CommandFailure {
+        let arguments = line.split(separator: " ").map(String.init)
+        let error = try #require(throws: (any Error).self) { try KVCtl.parseAsRoot(arguments) }
+        return .usage(error, of: KVCtl.self, arguments: arguments)
+    }
+
+    @Test(
+        "an unknown command is reported with the closest one, and the help of its parent",
+        arguments: [
+            ("histroy key", #"unknown command "histroy"; did you mean "history"?"#, "kvctl"),
+            ("delete key", #"unknown command "delete"; did you mean "del"?"#, "kvctl"),
+            ("member lst", #"unknown command "lst"; did you mean "list"?"#, "kvctl member"),
+            ("frobnicate", #"unknown command "frobnicate""#, "kvctl"),
+        ])
+    func unknownCommand(line: String, cause: String, command: String) throws {
+        let expected = [cause, "Run '\(command) --help' for usage."]
+        #expect(try failure(line) == CommandFailure(lines: expected, status: 2))
+    }
+
+    @Test("a parser error starts in lower case and has no usage summary")
+    func parserError() throws {
+        let lines = try failure("lease grant soon").lines
+        #expect(lines.first?.hasPrefix("the value 'soon' is invalid") == true, "\(lines)")
+        #expect(lines.last == "Run 'kvctl lease grant --help' for usage.")
+        #expect(!lines.contains { $0.hasPrefix("Usage:") })
+    }
+
+    @Test(
+        "a TTL is a number of seconds or a duration, rounded up",
+        arguments: [
+            ("10", 10), ("10s", 10), ("1m30s", 90), ("1500ms", 2), ("soon", nil), ("", nil),
+        ] as [(String, Int64?)])
+    func ttl(text: String, seconds: Int64?) {
+        #expect(LeaseTTL(argument: text)?.seconds == seconds)
+    }
+}
