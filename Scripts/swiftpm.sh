@@ -27,6 +27,8 @@ if [ "$configuration" = release ]; then
     export MARTLET_COMMIT MARTLET_SWIFT_FRONTEND
     if [ -x "$MARTLET_SWIFT_FRONTEND" ]; then
         flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Scripts/swift-frontend.sh")
+        # The driver would otherwise look for the Swift runtime beside that script.
+        flags+=(-Xswiftc -resource-dir -Xswiftc "${MARTLET_SWIFT_FRONTEND%/bin/*}/lib/swift")
     fi
 fi
 
