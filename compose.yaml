@@ -6,7 +6,7 @@ x-member: &member
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Three times the quota, plus 128 MiB.
+  # It depends on the quota: see docs/guides/deployment.md#requirements.
   mem_limit: 1664m
   restart: unless-stopped
   stop_grace_period: 20s

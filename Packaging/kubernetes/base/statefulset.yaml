@@ -98,7 +98,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
-          # Memory: at least three times the quota plus 128 MiB, and room for `kubectl exec`.
+          # Memory: docs/guides/deployment.md#requirements, plus some for `kubectl exec`.
           # No CPU limit: throttling delays heartbeats.
           resources:
             requests:
