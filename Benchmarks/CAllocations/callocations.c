@@ -1,5 +1,5 @@
-// Stands before glibc's allocator in a program that links this, and counts. The dynamic linker takes
-// the program's own definitions for the libraries, too.
+// Counts allocations by interposing on glibc's allocator. The dynamic linker also resolves the calls
+// of shared libraries to these definitions.
 
 #include "callocations.h"
 

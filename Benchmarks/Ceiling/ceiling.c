@@ -1,10 +1,10 @@
-// What a store on this machine can't leave out, and nothing else: sockets, and for puts two followers and three synced files. No request is
-// looked at, nothing is kept, nothing is checked: no store to use. What it reaches under a load is what the load generator, the kernel and the
-// disk allow; ceiling.sh runs it beside Martlet.
-//   ceiling PORT BYTES                        answers each request with so many bytes, at once
-//   ceiling PORT BYTES FILE PEER PEER         answers when its own file and a follower's have it, or both followers'
-//   ceiling follow PORT FILE                  a follower
-// Serves on the loopback until it is ended, and says when it listens; a follower ends with its leader.
+// A minimal server that does only what any store must do: socket I/O and, for puts, replication to
+// two followers and three synced files. It does not parse, store or validate requests, so its
+// throughput is the limit that the load generator, kernel and disk impose. ceiling.sh runs it.
+//   ceiling PORT BYTES                  responds to each request at once, with BYTES bytes
+//   ceiling PORT BYTES FILE PEER PEER   responds when two of the three files have the request
+//   ceiling follow PORT FILE            runs a follower
+// It serves on loopback and prints a line once it listens. A follower exits with its leader.
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
@@ -31,7 +31,7 @@ static void check(int holds, const char *what) {
     if (!holds) stop(what);
 }
 
-// MARK: The loop
+// MARK: Event loop
 
 enum { eventsATurn = 256, lookNanoseconds = 100000 };
 
@@ -48,7 +48,7 @@ static int64_t now(void) {
     return time.tv_sec * 1000000000ll + time.tv_nsec;
 }
 
-// Looks on before it sleeps, like Martlet: with 64 × 1 it came to a fifth more answers than without.
+// Busy-polls before sleeping, like Martlet. At 64 × 1, this raises throughput by a fifth.
 static int happened(struct epoll_event *events) {
     int64_t bedtime = now() + lookNanoseconds;
     do {
@@ -100,11 +100,11 @@ static int connected(const char *port) {
     return descriptor;
 }
 
-// MARK: The file
+// MARK: Log file
 
 enum { fileBytes = 256 << 20, blockBytes = 512, maxGathered = 8 << 20 };
 
-// What gathers while a write is under way, and what is written.
+// The batch that accumulates during a write, and the batch being written.
 struct Bytes {
     char *bytes;
     size_t count;
@@ -114,7 +114,7 @@ static aio_context_t context;
 static int file, synced, isWriting;
 static int64_t offset;
 static struct Bytes gathered, written;
-// The last batch of each.
+// The number of the last batch in each state.
 static uint64_t gatheredBatch, writtenBatch, syncedBatch;
 
 static void gather(const void *bytes, size_t count) {
@@ -130,7 +130,7 @@ static char *aligned(size_t count) {
     return bytes;
 }
 
-// Filled with zeroes, so that a later write changes no length and finds its blocks.
+// Preallocated with zeros, so that later writes change no file size and allocate no blocks.
 static void openFile(const char *path) {
     gathered.bytes = aligned(maxGathered);
     written.bytes = aligned(maxGathered);
@@ -144,7 +144,7 @@ static void openFile(const char *path) {
     await(synced);
 }
 
-// One write at a time, past the cache and synced.
+// One write at a time, with direct and synchronous I/O.
 static void writeGathered(void) {
     if (isWriting || gathered.count == 0) return;
     struct Bytes free = written;
@@ -175,7 +175,7 @@ static void writeEnded(void) {
 
 // MARK: Followers
 
-// Before the bytes of a batch; its number is also the answer to it.
+// The header of a batch. A follower acknowledges the batch with its number.
 struct BatchHead {
     uint64_t number, bytes;
 };
@@ -224,18 +224,18 @@ enum { data = 0, headers = 1, settings = 4, ping = 6, windowUpdate = 8 };
 enum { endStream = 1, acknowledged = 1, endHeaders = 4 };
 
 struct Connection {
-    // Of the preface that hasn't come.
+    // The bytes of the connection preface that are still expected.
     size_t prefaceLeft;
-    // Whether the client's table has the answer's fields.
+    // Whether the client's HPACK table has the response's header fields.
     int isTold;
     size_t count;
     uint8_t received[receivedBytes];
-    // The answers of this turn.
+    // The responses of this loop iteration.
     uint8_t *answers;
     size_t answerBytes;
 };
 
-// A request that has come to its end.
+// A completely received request.
 struct Call {
     int connection;
     uint8_t stream[4];
@@ -258,12 +258,12 @@ static uint8_t *frame(
     return to + 9 + count;
 }
 
-// The frames that Martlet answers with.
+// The same response frames as Martlet's.
 static uint8_t *answer(uint8_t *to, struct Connection *connection, const uint8_t *stream) {
-    // `:status: 200`; then `content-type` and `grpc-status`, to be remembered (RFC 7541 section 6.2.1).
+    // `:status: 200`, then `content-type` and `grpc-status` with indexing (RFC 7541 section 6.2.1).
     static const uint8_t tellingHead[] = "\x88\x5f\x10" "application/grpc";
     static const uint8_t tellingEnd[] = "\x40\x0b" "grpc-status" "\x01" "0";
-    // What was told last comes first in the table.
+    // The most recently added field has the lowest index.
     static const uint8_t toldHead[] = {0x88, 0x80 | 63}, toldEnd[] = {0x80 | 62};
     if (connection->isTold) {
         to = frame(to, headers, endHeaders, stream, toldHead, sizeof toldHead);
@@ -278,7 +278,7 @@ static uint8_t *answer(uint8_t *to, struct Connection *connection, const uint8_t
 
 static void opened(int descriptor) {
     static const uint8_t none[4] = {0};
-    // As many streams as there is room for answers; a window that never fills.
+    // Allow as many streams as the response buffer holds, and a window that never fills.
     static const uint8_t streams[] = {0, 3, 0, 0, maxStreams >> 8, maxStreams & 255}, window[] = {0x7f, 0xff, 0, 0};
     check(descriptor >= 0 && descriptor < maxConnections, "accept");
     struct Connection *connection = calloc(1, sizeof *connection);
@@ -302,7 +302,7 @@ static void closed(int descriptor) {
     connections[descriptor] = NULL;
 }
 
-// `kept` takes each request's body, as the entry that a put makes.
+// `kept` receives each request's body, which stands for the put's log entry.
 static void received(int descriptor, void kept(const void *, size_t)) {
     struct Connection *connection = connections[descriptor];
     ssize_t more = read(
@@ -357,11 +357,11 @@ static void answerUntil(uint64_t end) {
     }
 }
 
-// MARK: Leading
+// MARK: Leader
 
 enum { maxBatchesUnderWay = 4 };
 
-// The batch that gathers, its head first.
+// The batch being accumulated, starting with its header.
 static char batch[maxGathered];
 static size_t batchBytes = sizeof(struct BatchHead);
 static uint64_t batchesSent, batchesCommitted;
@@ -405,7 +405,7 @@ static void commit(void) {
 
 static void acknowledgedBy(int peer) {
     uint64_t numbers[64];
-    // Eight bytes each, which TCP on the loopback doesn't cut.
+    // Acknowledgements have eight bytes, which loopback TCP does not split.
     ssize_t count = read(peers[peer], numbers, sizeof numbers);
     check(count > 0 && count % sizeof *numbers == 0, "a follower is gone");
     acknowledgedBatch[peer] = numbers[count / sizeof *numbers - 1];

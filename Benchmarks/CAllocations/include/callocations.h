@@ -3,7 +3,7 @@
 
 #include <stdint.h>
 
-/// Calls of malloc, calloc, realloc and their kin that this process has made so far.
+/// The number of calls to malloc, calloc, realloc and related functions in this process.
 uint64_t martlet_allocations(void);
 
 #endif
