@@ -1,14 +1,16 @@
-// AgentCore: what `kvagent` does on each machine that runs services.
+// AgentCore: the logic of `kvagent`, which runs on each node that hosts services.
 //
-// Files describe services (`ServiceFile`), checks prove that they are well (`HealthMonitor`), and what comes of that
-// stands in the store under one lease (`Registrar`). What decides is a value without I/O in each folder; the actors
-// around those values only wait, connect and write.
+// Definition files declare services (`ServiceFile`), health checks determine their status
+// (`HealthMonitor`), and the resulting instances are registered in the store under one lease
+// (`Registrar`). In each directory, value types without I/O make the decisions; the actors around
+// them only wait, connect and write.
 //
-// Promises. The agent is a client like any other: no server knows of it, and any that speaks etcd's API will do. A
-// broken file, check or value costs what it describes and nothing else. While no server answers, all goes on with
-// what was known last. A restart disturbs nobody as long as it takes less than the lease's time.
+// Guarantees: The agent is an ordinary client, and works with any server that implements the etcd
+// API. An invalid file, check or value affects only the definition that it belongs to. While no
+// server is reachable, the agent uses the last known state. A restart that takes less than the
+// lease TTL does not deregister any instance.
 //
-// Caveats. How well a service is, is seen from its own machine.
+// Limitation: A service's health is checked only from its own node.
 
 import FoundationEssentials
 import KVClient
@@ -16,9 +18,9 @@ import KVDiscovery
 import Logging
 import NIOCore
 
-/// One machine's agent.
+/// The agent of one node.
 package actor Agent {
-    /// How often it is looked whether all files are written.
+    /// How often the one-shot modes poll for completion.
     private static let onceGlance = Duration.milliseconds(20)
 
     private let client: KVClient
@@ -37,7 +39,7 @@ package actor Agent {
     nonisolated let consul: ConsulAPI?
     private var hasStoredInstances: Bool = false
 
-    /// An agent that has not begun.
+    /// Creates an agent. Call `run` to start it.
     package init(
         _ client: KVClient, _ settings: AgentSettings, _ descriptors: DescriptorShares,
         on eventLoops: any EventLoopGroup, log: Logger
@@ -77,7 +79,7 @@ package actor Agent {
         }
     }
 
-    /// Works until the task is cancelled.
+    /// Runs until the task is cancelled.
     package func run() async throws {
         try makeStateFolder()
         await withTaskGroup { group in
@@ -95,15 +97,15 @@ package actor Agent {
         await monitor.stop()
         await ports.replace([])
         guard settings.leavesAtEnd else { return }
-        // The task is cancelled already, and its calls would be, too.
+        // This task is already cancelled, so the requests need a new one.
         let registrar = registrar
         try await Task { try await registrar.leave() }.value
     }
 
-    // MARK: - Once
+    // MARK: - One-shot rendering
 
-    /// Writes all files as `run` does, and returns when they and their services are in step. What isn't by the
-    /// deadline is told with the reason.
+    /// Renders all templates as `run` does, and returns when the files are written and their reload
+    /// commands have succeeded. At the deadline, the status of each unfinished file has the reason.
     package func writeFiles(
         until deadline: ContinuousClock.Instant
     ) async throws -> [TemplateEngine.Status] {
@@ -122,7 +124,7 @@ package actor Agent {
         }
     }
 
-    /// What the files' templates come to, beside what is in the files now; changes nothing.
+    /// Renders all templates without writing files or running commands.
     package func tryFiles(
         until deadline: ContinuousClock.Instant
     ) async -> [(definition: TemplateDefinition, outcome: Result<[UInt8], any Error>)] {
@@ -144,7 +146,7 @@ package actor Agent {
         return outcomes
     }
 
-    /// What is wrong with descriptions of templates.
+    /// The errors in template definitions.
     package var templateFaults: [FileFault] { get async { await sources.templateFiles.faults } }
 
     private func makeStateFolder() throws {
@@ -152,7 +154,7 @@ package actor Agent {
             atPath: settings.stateFolder, withIntermediateDirectories: true)
     }
 
-    // MARK: - What instances there are
+    // MARK: - Service discovery
 
     private func followInstances() async {
         await instances.run {
@@ -166,7 +168,7 @@ package actor Agent {
         await consul?.catalog.update(known, changed: changed)
         switch known.source {
         case .nothing: break
-        // Files have what was known last already, and perhaps later than the copy.
+        // Templates are not updated: the rendered files may be newer than the cache.
         case .cache: await ports.heard(known.directory)
         case .store:
             guard !hasStoredInstances || !changed.isEmpty else { return }
@@ -176,7 +178,7 @@ package actor Agent {
         }
     }
 
-    // MARK: - Who asks
+    // MARK: - HTTP and DNS servers
 
     private func serveHTTP() async {
         guard let (host, port) = settings.http else { return }
@@ -197,7 +199,8 @@ package actor Agent {
         }
     }
 
-    /// Everything else works without the port, which may be free later.
+    /// Runs a server, and retries if it cannot bind its port. The rest of the agent works
+    /// meanwhile.
     private func serve(
         _ what: String, _ host: String, _ port: Int, _ work: @Sendable () async throws -> Void
     ) async {
@@ -206,21 +209,21 @@ package actor Agent {
                 return try await work()
             } catch {
                 log.error(
-                    "\(what) can't be answered: the port can't be taken; choose another, or end who has it",
+                    "cannot listen for \(what); free the port or change --\(what.lowercased())",
                     metadata: ["address": "\(host):\(port)", "cause": "\(error)"])
             }
             try? await Task.sleep(for: .seconds(10))
         }
     }
 
-    /// Takes a service's own report.
+    /// Records the result that a service reports for its TTL check.
     package func report(_ result: CheckResult, check id: String) async -> HealthMonitor.Reported {
         let reported = await monitor.report(result, check: id)
         if reported == .accepted { await consul?.awaitVisibility() }
         return reported
     }
 
-    /// Everything there is to be seen.
+    /// A snapshot of the agent's state.
     package func status() async -> AgentStatus {
         let faults =
             await sources.serviceFiles.faults + sources.templateFiles.faults

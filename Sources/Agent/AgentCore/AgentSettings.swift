@@ -1,44 +1,45 @@
 import KVDiscovery
 
-/// What an agent is told when it starts.
+/// The agent's startup configuration.
 package struct AgentSettings: Sendable {
-    /// Where an agent listens.
+    /// A listen address.
     package typealias Address = (host: String, port: Int)
 
-    /// This machine's name and address.
+    /// This node's name and address.
     package var machine: ServiceDefinition.Machine
-    /// What else rollouts may choose this machine by.
+    /// Labels that rollouts can select in addition to the node name.
     package var labels: [String: String] = [:]
-    /// Where all machines' instances stand in the store.
+    /// The key layout of service instances in the store.
     package var instances = InstanceKeys()
-    /// Folders with files that describe this machine's services.
+    /// The directories of service definitions.
     package var serviceFolders: [String] = []
-    /// Folders with files that describe templates.
+    /// The directories of template definitions.
     package var templateFolders: [String] = []
-    /// Folders with files that describe ports.
+    /// The directories of TCP proxy definitions.
     package var portFolders: [String] = []
-    /// What keys begin with that hold such files as well, under `services/`, `templates/` and `ports/`; nil for none.
+    /// The key prefix of definitions in the store, which has `services/`, `templates/` and `ports/`
+    /// under it; nil disables them.
     package var storedPrefix: String?
-    /// Whether what stands there may run programs and write files on this machine.
+    /// Whether definitions in the store may run programs and write files on this node.
     package var trustsStore = false
-    /// Where the agent remembers things.
+    /// The directory of the agent's state files.
     package var stateFolder: String
-    /// How long instances stay after the agent's last sign of life.
+    /// The TTL of the lease that keeps this node's instances registered.
     package var ttlSeconds: Int64 = 15
-    /// Whether all instances go when the agent is stopped.
+    /// Whether the agent deregisters all instances on shutdown.
     package var leavesAtEnd = false
-    /// Where the agent answers over HTTP; nil for nowhere.
+    /// The HTTP listen address; nil disables HTTP.
     package var http: Address?
-    /// Who may use the Consul API on the HTTP address; nil disables it.
+    /// Access control for the Consul API on the HTTP address; nil disables the API.
     package var consul: ConsulAccess?
-    /// Where it answers questions of DNS; nil for nowhere.
+    /// The DNS listen address; nil disables DNS.
     package var dns: Address?
-    /// What keys begin with that hold records for DNS as SkyDNS and CoreDNS do; nil for none.
+    /// The key prefix of DNS records in the format of SkyDNS and CoreDNS; nil disables them.
     package var recordsPrefix: String? = "/skydns/"
-    /// The names that it answers for.
+    /// The DNS zone that the agent serves.
     package var zone = DNSZone()
 
-    /// Settings for one machine.
+    /// Creates the default settings for a node.
     package init(machine: ServiceDefinition.Machine, stateFolder: String) {
         self.machine = machine
         self.stateFolder = stateFolder

@@ -2,7 +2,7 @@ import KVDiscovery
 import TextDecoding
 
 extension AgentStatus {
-    /// As `GET /metrics` answers it, in Prometheus' text format.
+    /// The body of `GET /metrics`, in the Prometheus text format.
     var metrics: String {
         var text = ""
         func add(_ name: String, _ help: String, _ values: [(labels: String, value: Int)]) {
@@ -10,9 +10,9 @@ extension AgentStatus {
             for (labels, value) in values { text += "martlet_agent_\(name)\(labels) \(value)\n" }
         }
         let label = PrometheusText.label
-        add("store_up", "Whether the store answers.", [("", trouble == nil ? 1 : 0)])
+        add("store_up", "Whether the store is reachable.", [("", trouble == nil ? 1 : 0)])
         add(
-            "check_passing", "Whether a check of a service on this machine passes.",
+            "check_passing", "Whether a health check of a service on this node is passing.",
             services.flatMap { place, health in
                 zip(health.definition.checks, health.checks).map { definition, check in
                     let labels = [
@@ -25,18 +25,18 @@ extension AgentStatus {
                 }
             })
         add(
-            "file_in_step", "Whether a file and its service are as the store says.",
+            "file_in_step", "Whether a rendered file is up to date and has been reloaded.",
             templates.map { ("{\(label("file", $0.path))}", $0.isInStep ? 1 : 0) })
         let names = ports.map {
             "{\(label("port", "\($0.definition.port)")),\(label("service", $0.definition.service))}"
         }
         add(
-            "port_connections", "Connections through a local port.",
+            "port_connections", "Open connections through a TCP proxy.",
             zip(names, ports).map { ($0, $1.connections) })
         add(
-            "port_instances", "Instances that a local port leads to.",
+            "port_instances", "Instances that a TCP proxy balances across.",
             zip(names, ports).map { ($0, $1.instances) })
-        add("mistakes", "Mistakes in files that describe something.", [("", faults.count)])
+        add("mistakes", "Errors in definitions and instance records.", [("", faults.count)])
         return text
     }
 }

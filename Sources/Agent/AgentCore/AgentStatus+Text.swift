@@ -2,7 +2,7 @@ import KVDiscovery
 import TextDecoding
 
 extension AgentStatus {
-    /// As `kvagent status` prints it.
+    /// The output of `kvagent status`.
     package var text: String {
         let now = ContinuousClock.now
         var lines = ["\(machine.node) at \(machine.address)"]
@@ -16,7 +16,7 @@ extension AgentStatus {
             let isRegistered = instance == nil || registered.contains { $0 == instance }
             lines.append(
                 "service    \(place.service)/\(place.id): \(state)"
-                    + (isRegistered ? "" : ", not in the store yet"))
+                    + (isRegistered ? "" : ", not registered yet"))
             for (definition, check) in zip(health.definition.checks, health.checks) {
                 let seconds = (now - check.since).components.seconds
                 let reason = check.last?.reason ?? "no result yet"
@@ -31,14 +31,14 @@ extension AgentStatus {
         for port in ports {
             let load = "\(port.connections) connections, \(port.instances) instances"
             lines.append(
-                "port       \(port.definition.port) to \(port.definition.service): "
+                "proxy      \(port.definition.port) to \(port.definition.service): "
                     + (port.trouble.map(Self.line) ?? load))
         }
-        for fault in faults { lines.append("mistake    \(Self.line("\(fault)"))") }
+        for fault in faults { lines.append("error      \(Self.line("\(fault)"))") }
         return lines.map { TerminalText.escaped($0.utf8) + "\n" }.joined()
     }
 
-    /// Output of several lines, as one.
+    /// Joins multi-line output into one line.
     private static func line(_ text: String) -> String {
         text.split { $0.isNewline }.joined(separator: " ")
     }

@@ -2,7 +2,7 @@ import JSONCoding
 import KVClient
 import KVDiscovery
 
-/// What an agent does, and how that goes.
+/// A snapshot of the agent's services, templates, proxies and errors.
 package struct AgentStatus: Sendable {
     var machine: ServiceDefinition.Machine
     var registration: Registrar.Condition
@@ -13,13 +13,13 @@ package struct AgentStatus: Sendable {
     var interruption: KVClientError?
     var faults: [FileFault]
 
-    /// Why the agent can't do its work; nil if it can.
+    /// Why the agent cannot register or watch instances; nil if it can.
     package var trouble: String? {
         if case .waiting(let cause) = registration { return cause }
         return interruption.map { "\($0)" }
     }
 
-    /// As `GET /status` answers it.
+    /// The body of `GET /status`.
     var json: JSON {
         let now = ContinuousClock.now
         return .object([

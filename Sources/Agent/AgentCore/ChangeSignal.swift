@@ -74,7 +74,7 @@ final class ChangeSignal: Sendable {
 
 /// The signals for the next change of each topic.
 struct ChangeSignals<Topic: Hashable> {
-    /// Above this many, signals without waiters are dropped.
+    /// Above this number of signals, those without waiters are dropped.
     private static var sweepThreshold: Int { 20_000 }
 
     private var signals: [Topic: ChangeSignal] = [:]

@@ -1,10 +1,12 @@
 import Synchronization
 
-/// Tells a worker that there may be something to do: now, or at some time. Calls that come while it works are one.
+/// Wakes a worker task, immediately or at a given time. Wake-ups that arrive while it is busy are
+/// coalesced.
 final class Wakeups: AsyncSequence, Sendable {
     private let stream: AsyncStream<Void>
     private let continuation: AsyncStream<Void>.Continuation
-    /// The next time that was asked for. A later one has to be asked for again by then.
+    /// The earliest scheduled wake-up. Later ones are dropped, so the worker must request them
+    /// again.
     private let next = Mutex<ContinuousClock.Instant?>(nil)
 
     init() {

@@ -2,45 +2,45 @@ import Subprocess
 import Synchronization
 import SystemPackage
 
-/// Runs a program that people named, with an end in time and bounded output. What it started goes with it.
+/// Runs a configured command with a timeout and bounded output. A timeout or cancellation also
+/// terminates its child processes.
 package enum Command {
-    /// How a program ended.
+    /// How a command terminated.
     package enum End: Hashable, Sendable {
         case exited(Int32)
         case killed(signal: Int32)
-        /// It ran for too long and was ended.
+        /// The command exceeded its timeout and was terminated.
         case outOfTime
         case notStarted(String)
     }
 
-    /// What a program did.
+    /// The result of a command.
     package struct Outcome: Hashable, Sendable {
-        /// How it ended.
         package var end: End
-        /// The last part of what it wrote, to standard error as well.
+        /// The tail of the combined stdout and stderr.
         package var output: String
 
-        /// Whether it says that all is well.
+        /// Whether the exit code is 0.
         package var isSuccess: Bool { end == .exited(0) }
 
-        /// In words, with what it wrote.
+        /// The termination reason, followed by the output.
         package var description: String {
             let text: String
             switch end {
             case .exited(let code): text = "exit code \(code)"
-            case .killed(let signal): text = "ended by signal \(signal)"
-            case .outOfTime: text = "it ran for too long and was ended"
-            case .notStarted(let reason): text = "it can't be started: \(reason)"
+            case .killed(let signal): text = "terminated by signal \(signal)"
+            case .outOfTime: text = "the command timed out"
+            case .notStarted(let reason): text = "cannot start the command: \(reason)"
             }
             return output.isEmpty ? text : "\(text): \(output)"
         }
     }
 
     private static let maxOutputBytes = 4_096
-    /// A program that is told to end has this long to tidy up.
+    /// The grace period between SIGTERM and SIGKILL.
     private static let farewell = Duration.seconds(1)
 
-    /// Collects the end of what a program writes.
+    /// Collects the last bytes of a command's output.
     private final class Tail: Sendable {
         private let bytes = Mutex<[UInt8]>([])
 
@@ -61,7 +61,7 @@ package enum Command {
         }
     }
 
-    /// Runs a program and waits for its end.
+    /// Runs a command and waits for it to exit.
     ///
     /// - Parameters:
     ///   - words: the program, looked up in PATH if it has no slash, and its arguments.
@@ -75,7 +75,7 @@ package enum Command {
             group.addTask { await run(words, environment, tail) }
             if let timeout {
                 group.addTask {
-                    // Cancelled when the program ends first.
+                    // The sleep is cancelled if the command exits first.
                     try? await Task.sleep(for: timeout)
                     return Task.isCancelled ? nil : .outOfTime
                 }
@@ -97,7 +97,7 @@ package enum Command {
             return .notStarted("the command is empty or contains a NUL character")
         }
         var options = PlatformOptions()
-        // In a session of its own all that it started can be ended with it.
+        // A separate session allows terminating the command together with its children.
         options.createSession = true
         options.teardownSequence = [
             .gracefulShutDown(toProcessGroup: true, allowedDurationToNextStep: farewell)

@@ -1,13 +1,13 @@
 import FoundationEssentials
 import Glibc
 
-/// The variables that a command gets, as in consul-template's `env` block.
+/// The environment variables of a command, as in consul-template's `env` block.
 package struct CommandEnvironment: Hashable, Sendable {
-    /// Whether it inherits nothing from the agent.
+    /// Whether the command inherits no variables from the agent.
     var isPristine = false
-    /// Patterns of the variables that it inherits; all if empty.
+    /// Glob patterns of the inherited variables; all are inherited if it is empty.
     var allowlist: [String] = []
-    /// Patterns of the variables that it never inherits.
+    /// Glob patterns of the variables that are never inherited.
     var denylist: [String] = []
     /// Additional variables.
     var custom: [String: String] = [:]

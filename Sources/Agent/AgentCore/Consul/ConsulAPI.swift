@@ -9,7 +9,7 @@ import Synchronization
 
 /// Consul's HTTP API for services and keys: admits requests and routes them.
 final class ConsulAPI: Sendable {
-    /// Requests in progress, which are mostly blocking queries.
+    /// The limit on concurrent requests, which are mostly blocking queries.
     private static let maxRequests: Int = 10_000
     /// Keys, names and filters from the URL stay in memory with their indexes.
     private static let maxURIBytes: Int = 16 << 10
@@ -65,7 +65,8 @@ final class ConsulAPI: Sendable {
         defer { requestCount.subtract(1, ordering: .relaxed) }
         do throws(ConsulError) {
             guard head.uri.utf8.count <= Self.maxURIBytes else {
-                throw ConsulError(.uriTooLong, "a URL can have \(Self.maxURIBytes) bytes")
+                throw ConsulError(
+                    .uriTooLong, "the URL exceeds the limit of \(Self.maxURIBytes) bytes")
             }
             let request = ConsulRequest(head, body: body)
             try access.check(request)
@@ -176,7 +177,8 @@ final class ConsulAPI: Sendable {
             } catch {
                 guard error.kind == .refused(.permissionDenied) else { continue }
                 return log.warning(
-                    "other agents list this node only while it has services: \(error)")
+                    "cannot store the node record, so other agents list this node only while it has services: \(error)"
+                )
             }
         } while (try? await Task.sleep(for: Self.announceInterval)) != nil
     }

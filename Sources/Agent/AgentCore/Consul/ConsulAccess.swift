@@ -3,7 +3,7 @@ import IPAddresses
 import NIOHTTP1
 import Settings
 
-/// Who may use the Consul API. Its port lends the agent's permissions to every caller.
+/// Access control for the Consul API, whose callers all act with the agent's permissions.
 package struct ConsulAccess: Sendable {
     /// The shared token that requests must carry; nil accepts any.
     package var token: String?

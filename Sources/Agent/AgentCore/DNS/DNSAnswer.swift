@@ -1,4 +1,4 @@
-/// The response to a question.
+/// The response to a DNS query.
 package struct DNSAnswer: Hashable, Sendable {
     /// The response code; the numbers are IANA's.
     package enum Code: UInt8, Sendable {
@@ -33,11 +33,11 @@ package struct DNSAnswer: Hashable, Sendable {
         self.additions = Array(DNSRecord.sets(of: additions).joined())
     }
 
-    /// The message, in at most `maxBytes`.
+    /// Encodes the response in at most `maxBytes`.
     ///
-    /// If answers do not fit, the message has as many as do and is marked truncated, so that the
-    /// client retries over TCP. Additional RRsets are omitted whole and without that mark
-    /// (RFC 2181, section 9).
+    /// If the answer section does not fit, the message has as many records as do and is marked
+    /// truncated, so that the client retries over TCP. Additional RRsets are omitted whole and
+    /// without that mark (RFC 2181, section 9).
     package func message(to question: DNSQuestion, maxBytes: Int) -> [UInt8] {
         var writer: DNSMessageWriter = DNSMessageWriter(question, code: code, maxBytes: maxBytes)
         let isComplete: Bool =

@@ -1,6 +1,6 @@
 import KVDiscovery
 
-/// Answers a question from the stored records and the zone together (RFC 1034, section 4.3.2).
+/// Resolves a query from the stored records and the zone together (RFC 1034, section 4.3.2).
 struct DNSLookup {
     private static let maxAliases: Int = 8
     /// Clients query the addresses of further hosts themselves.
@@ -9,7 +9,8 @@ struct DNSLookup {
     let zone: DNSZone
     let directory: ServiceDirectory
     let records: StoredRecords
-    /// False if names or records may exist that are not known yet. Nothing is denied then.
+    /// False if names or records may exist that are not known yet. No negative response is sent
+    /// then.
     let isComplete: Bool
 
     func answer(_ question: DNSQuestion) -> DNSAnswer {

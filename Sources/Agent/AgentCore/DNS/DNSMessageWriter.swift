@@ -51,7 +51,8 @@ struct DNSMessageWriter {
         return true
     }
 
-    /// Appends the OPT record if the query had one (RFC 6891, section 6.1), and returns the message.
+    /// Appends the OPT record if the query had one (RFC 6891, section 6.1), and returns the
+    /// message.
     mutating func finish(isTruncated: Bool) -> [UInt8] {
         if isTruncated { bytes[2] |= 0x02 }
         guard question.hasOptions else { return bytes }
@@ -101,7 +102,7 @@ struct DNSMessageWriter {
         overwrite(at: start - 2, with: bytes.count - start)
     }
 
-    /// A long text becomes several strings, which readers join (RFC 7208, section 3.3).
+    /// Splits a long TXT value into several strings, which clients join (RFC 7208, section 3.3).
     private mutating func append(text: String) {
         var rest: ArraySlice<UInt8> = ArraySlice(text.utf8)
         repeat {

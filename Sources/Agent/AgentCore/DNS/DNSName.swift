@@ -4,7 +4,7 @@ enum DNSName {
     private static let maxLabelBytes: Int = 63
     private static let maxNameBytes: Int = 255
 
-    /// Whether the labels fit the wire format. Cutting them would name another host.
+    /// Whether the labels fit the wire format. Truncating them would name another host.
     static func isValid(_ labels: [String]) -> Bool {
         !labels.isEmpty && labels.allSatisfy { (1...maxLabelBytes).contains($0.utf8.count) }
             && labels.reduce(1) { $0 + 1 + $1.utf8.count } <= maxNameBytes
@@ -16,7 +16,7 @@ enum DNSName {
         return isValid(labels) ? labels : nil
     }
 
-    /// Whether a name lies under `in-addr.arpa` or `ip6.arpa`.
+    /// Whether a name is under `in-addr.arpa` or `ip6.arpa`.
     static func isReverse(_ labels: [String]) -> Bool {
         labels.suffix(2) == ["in-addr", "arpa"] || labels.suffix(2) == ["ip6", "arpa"]
     }

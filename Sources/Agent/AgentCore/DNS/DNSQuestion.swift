@@ -1,6 +1,6 @@
-/// A question as it comes over the wire (RFC 1035, section 4).
+/// A parsed DNS query (RFC 1035, section 4).
 package struct DNSQuestion: Hashable, Sendable {
-    /// What is asked for; the numbers are IANA's.
+    /// The query type; the numbers are IANA's.
     package enum Kind: UInt16, Sendable {
         case a = 1
         case ns = 2
@@ -16,13 +16,13 @@ package struct DNSQuestion: Hashable, Sendable {
         case any = 255
     }
 
-    /// Why there is no question to answer.
+    /// Why a message is not a usable query.
     package enum Fault: Error, Hashable, Sendable {
-        /// Too short to be answered at all, or an answer itself.
+        /// The message is too short to respond to, or is itself a response.
         case noQuestion
-        /// With the id, for an answer that says so.
+        /// The message is invalid. The ID is for the FORMERR response.
         case malformed(id: UInt16)
-        /// Something other than a question was asked for.
+        /// The opcode is not that of a standard query.
         case notImplemented(id: UInt16)
     }
 
@@ -30,24 +30,24 @@ package struct DNSQuestion: Hashable, Sendable {
     static let optionKind: UInt16 = 41
     static let internetClass: UInt16 = 1
     private static let anyClass: UInt16 = 255
-    /// What a client takes over UDP that says nothing.
+    /// The maximum size of a UDP response to a client without EDNS.
     package static let usualBytes = 512
 
-    /// What the client calls it.
+    /// The message ID, which the response repeats.
     package let id: UInt16
-    /// The name's parts, in lower case.
+    /// The labels of the name, in lower case.
     package let labels: [String]
-    /// The name as it was asked, for the answer.
+    /// The name in wire format and its original case, which the response repeats.
     package let name: [UInt8]
-    /// Nil for a kind of record that nobody here has.
+    /// Nil for a record type that the agent does not serve.
     package let kind: Kind?
-    /// The kind's number.
+    /// The numeric query type.
     package let kindNumber: UInt16
-    /// Whether the client would like others to be asked.
+    /// The RD (recursion desired) bit.
     package let wantsRecursion: Bool
-    /// Bytes that the client takes over UDP.
+    /// The maximum size of a UDP response that the client accepts.
     package var answerBytes = usualBytes
-    /// Whether the client speaks the extension that says so (RFC 6891).
+    /// Whether the query has an EDNS OPT record (RFC 6891).
     package var hasOptions = false
     /// The client's EDNS version.
     private(set) var optionsVersion: UInt8 = 0
@@ -59,7 +59,7 @@ package struct DNSQuestion: Hashable, Sendable {
 
     var isInternetClass: Bool { classNumber == Self.internetClass || classNumber == Self.anyClass }
 
-    /// Reads a message.
+    /// Parses a message.
     package init(_ message: [UInt8]) throws(Fault) {
         guard message.count >= Self.headerBytes, message[2] & 0x80 == 0 else { throw .noQuestion }
         func number(_ place: Int) -> UInt16 {
@@ -71,7 +71,8 @@ package struct DNSQuestion: Hashable, Sendable {
         var place = Self.headerBytes
         var labels: [String] = []
         while true {
-            // A pointer (192 and more) has nothing to point to in front of the first name.
+            // A compression pointer (192 and above) is invalid here, because no name precedes the
+            // first.
             guard place < message.count, message[place] < 64 else { throw .malformed(id: id) }
             let length = Int(message[place])
             guard place + length < message.count, place + length < Self.headerBytes + 255 else {

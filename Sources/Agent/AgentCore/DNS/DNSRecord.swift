@@ -10,7 +10,7 @@ package struct DNSRecord: Hashable, Sendable {
         case alias([String])
         /// SRV.
         case server(priority: UInt16, weight: UInt16, port: UInt16, target: [String])
-        /// TXT. A text may have any length.
+        /// TXT. The strings may have any length.
         case text([String])
         /// SOA, with the TTL of negative responses.
         case authority(zone: [String], seconds: UInt32)

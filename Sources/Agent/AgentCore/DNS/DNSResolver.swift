@@ -1,7 +1,7 @@
 import KVClient
 import Logging
 
-/// Answers DNS queries from the stored records and the service directory.
+/// Resolves DNS queries from the stored records and the service directory.
 actor DNSResolver {
     private let client: KVClient
     private let settings: AgentSettings

@@ -3,7 +3,7 @@ import NIOExtras
 import NIOPosix
 import SocketTransport
 
-/// Answers questions of DNS, over UDP and TCP.
+/// Serves DNS over UDP and TCP.
 package struct DNSServer: Sendable {
     /// The largest UDP payload. Up to it the client's EDNS size applies, because some clients, such
     /// as HAProxy, never retry over TCP.
@@ -11,7 +11,7 @@ package struct DNSServer: Sendable {
     private static let maxMessageBytes = 65_535
     private static let idleLimit = TimeAmount.seconds(20)
 
-    /// Finds what is said to a question.
+    /// Resolves a query.
     package typealias Answer = @Sendable (DNSQuestion) async -> DNSAnswer
 
     private let find: Answer
@@ -20,7 +20,7 @@ package struct DNSServer: Sendable {
         NIOAsyncChannel<AddressedEnvelope<ByteBuffer>, AddressedEnvelope<ByteBuffer>>
     private let streams: NIOAsyncChannel<NIOAsyncChannel<ByteBuffer, ByteBuffer>, Never>
 
-    /// Takes the port, for both.
+    /// Binds the same port for UDP and TCP.
     package static func open(
         host: String, port: Int, _ clients: ClientBudget, on eventLoops: any EventLoopGroup,
         answer: @escaping Answer
@@ -51,10 +51,10 @@ package struct DNSServer: Sendable {
         return DNSServer(find: answer, clients: clients, datagrams: datagrams, streams: streams)
     }
 
-    /// The port that was taken.
+    /// The bound port.
     package var port: Int? { datagrams.channel.localAddress?.port }
 
-    /// Answers until the task is cancelled.
+    /// Serves queries until the task is cancelled.
     package func run() async {
         await withTaskGroup { group in
             group.addTask { await answerDatagrams() }
@@ -83,7 +83,7 @@ package struct DNSServer: Sendable {
                                     return
                                 }
                                 try await out.write(answer)
-                                // Beyond the ceiling, a connection serves one query.
+                                // A connection beyond the connection limit serves only one query.
                                 guard clients.isAdmitted(connection.channel) else { return }
                             }
                         }

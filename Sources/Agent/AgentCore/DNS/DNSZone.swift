@@ -1,16 +1,16 @@
 import IPAddresses
 import KVDiscovery
 
-/// Answers for services and nodes, under the names that Consul uses:
+/// Resolves services and nodes under the names that Consul uses:
 ///
 /// - `[TAG.]NAME.service.DOMAIN` and `_NAME._TAG[.service].DOMAIN`: the instances in service.
 ///   `_tcp` and `_udp` match any tag. Only the second form finds a name with dots.
-/// - `NODE.node.DOMAIN`: this node, or one that has instances or a node record.
+/// - `NODE.node.DOMAIN`: this node, or a node that has instances or a node record.
 /// - `HEX.addr.DOMAIN`: the address that the digits represent, which SRV records use as target.
 /// - The reverse names of nodes and instances.
 ///
 /// `DATACENTER` or `DATACENTER.dc` may precede the domain. A name that exists only as the parent of
-/// others is answered without records, because NXDOMAIN would deny all of them (RFC 8020).
+/// others gets a response without records, because NXDOMAIN would deny all of them (RFC 8020).
 package struct DNSZone: Sendable {
     private static let negativeSeconds: UInt32 = 0
     private static let anyTag: [String] = ["tcp", "udp"]
@@ -204,7 +204,7 @@ package struct DNSZone: Sendable {
     private func reverse(
         _ address: [UInt8], _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
     ) -> DNSAnswer {
-        // Most instances share their node's address, so each text is parsed only once.
+        // Most instances share their node's address, so each string is parsed only once.
         var matches: [String: Bool] = [:]
         func isMatch(_ host: String) -> Bool {
             if let known = matches[host] { return known }
@@ -223,7 +223,7 @@ package struct DNSZone: Sendable {
         let suffix: String = ([""] + [machine.datacenter] + domain).joined(separator: ".")
         let records: [DNSRecord] = Set(names).sorted().compactMap { DNSName.labels($0 + suffix) }
             .map { DNSRecord(.pointer($0), seconds: seconds) }
-        // The agent has no authority over other addresses.
+        // The agent is not authoritative for other addresses.
         guard !records.isEmpty else { return DNSAnswer(.refused) }
         return DNSAnswer(records: kind == .ptr || kind == .any ? records : [])
     }

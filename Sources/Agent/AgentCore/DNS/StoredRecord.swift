@@ -1,7 +1,7 @@
 import JSONCoding
 
-/// A record as SkyDNS keeps it in the store, for CoreDNS, external-dns and others: a JSON object under a key that is
-/// the name read backwards, such as `/skydns/com/example/web/1`.
+/// A record in the SkyDNS format, which CoreDNS and external-dns also use: a JSON object under a
+/// key that has the name's labels in reverse order, such as `/skydns/com/example/web/1`.
 struct StoredRecord: Hashable, Sendable {
     private static let maxDepth = 8
     private static let usualSeconds: UInt32 = 300
@@ -12,13 +12,13 @@ struct StoredRecord: Hashable, Sendable {
     var weight: UInt16 = 100
     var seconds = usualSeconds
     var text = ""
-    /// Labels that are cut from the left of the key's name when it is a server's target.
+    /// The number of labels to remove from the left of the key's name to form an SRV target.
     var strippedLabels = 0
     var group = ""
     /// Whether `host` is also a mail exchanger.
     var isMail: Bool = false
 
-    /// Nil if the value makes no sense: it is left out, and the others answer.
+    /// Returns nil for an invalid value, which is skipped without affecting other records.
     init?(_ value: [UInt8]) {
         var reader = JSONReader(value, maxDepth: Self.maxDepth)
         do throws(JSONReader.Fault) {
@@ -48,7 +48,7 @@ struct StoredRecord: Hashable, Sendable {
     ) throws(JSONReader.Fault) -> Number {
         let digits = String(decoding: try reader.readNumber(), as: UTF8.self)
         guard let number = Number(digits), number >= 0 else {
-            throw reader.fault("\(digits) is no number that fits here")
+            throw reader.fault("the number \(digits) is out of range")
         }
         return number
     }

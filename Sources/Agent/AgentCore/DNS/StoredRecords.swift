@@ -1,6 +1,6 @@
 import IPAddresses
 
-/// Answers for all names that have records in the store.
+/// Resolves the names that have SkyDNS records in the store.
 package struct StoredRecords: Sendable {
     /// A name in the tree of keys.
     private struct Node: Sendable {
@@ -81,7 +81,8 @@ package struct StoredRecords: Sendable {
         if kind == .srv { return Self.servers(entries) }
         let data: [DNSRecord] = entries.compactMap { Self.data($0.record, kind) }
         guard data.isEmpty else { return DNSAnswer(records: data) }
-        // `www.example.com` may be an alias of `example.com`, but that is no alias of itself.
+        // `www.example.com` may be an alias of `example.com`, which must not become an alias of
+        // itself.
         let hosts = entries.map(\.record).filter { DNSName.labels($0.host) != name }
         return DNSAnswer(
             records: DNSRecord.records(ofHosts: hosts.map { ($0.host, $0.seconds) }, kind: kind))

@@ -9,7 +9,7 @@ actor InstanceFollower {
     /// Receives the view after each change, with the names of the services that differ.
     typealias Observer = @Sendable (KnownInstances, _ changed: Set<String>) async -> Void
 
-    /// Changes within this time cost one write of the cache.
+    /// Changes within this interval are batched into one write of the cache.
     private static let cachePause: Duration = .seconds(5)
     /// After a restore, other agents need time to reconnect, whatever this agent's TTL is.
     private static let shortestRecoverySeconds: Int64 = 15
@@ -18,7 +18,8 @@ actor InstanceFollower {
     private let settings: AgentSettings
     private let log: Logger
     private let cache: LastGoodCopy
-    /// The revision and the cluster of the cached instances, which reveal a restore across a restart.
+    /// The revision and the cluster of the cached instances, which reveal a restore across a
+    /// restart.
     private let revisionPath: String
     private let clusterPath: String
     private(set) var known: KnownInstances
@@ -71,7 +72,7 @@ actor InstanceFollower {
             case .interrupted(let error):
                 if error.mayPass {
                     log.warning(
-                        "no server answers; what was known last counts",
+                        "no endpoint is reachable; using the last known instances",
                         metadata: ["cause": "\(error)"])
                 }
                 loadCache()
@@ -120,7 +121,7 @@ actor InstanceFollower {
         }
     }
 
-    /// A failure costs only the next start during an outage.
+    /// Ignores failures, which affect only the next start during an outage.
     private func writeCache() {
         pendingCacheWrite?.cancel()
         pendingCacheWrite = nil

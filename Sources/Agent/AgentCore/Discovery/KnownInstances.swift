@@ -3,7 +3,7 @@ import FoundationEssentials
 import KVClient
 import KVDiscovery
 
-/// The agent's view of all instances, and how far a missing one can be trusted to be gone.
+/// The agent's view of all instances, and whether that view is complete.
 struct KnownInstances: Sendable {
     enum Source: Sendable {
         case nothing
@@ -20,7 +20,8 @@ struct KnownInstances: Sendable {
     private(set) var source: Source = .nothing
     /// The view includes every change up to this revision.
     private(set) var revision: Int64 = 0
-    /// The cluster that the view comes from; nil if it is unknown, as in the cache of an older release.
+    /// The cluster that the view comes from; nil if it is unknown, as in the cache of an older
+    /// release.
     private(set) var clusterID: UInt64?
     /// The number of keys under the prefix at that revision.
     private(set) var keyCount: Int64 = 0
@@ -28,15 +29,15 @@ struct KnownInstances: Sendable {
     private(set) var interruption: KVClientError?
     /// True after a restore of the store, until other agents have had time to register again.
     private(set) var isRecovering: Bool = false
-    /// Instances that a restore removed, which stay visible meanwhile.
+    /// Instances that a restore removed, which stay visible during the recovery.
     private var retained: [ServiceDefinition.Place: ServiceInstance] = [:]
 
     init(keys: InstanceKeys) { directory = ServiceDirectory(keys: keys) }
 
-    /// Whether an instance that the directory lacks does not exist.
+    /// Whether an instance that is missing from the directory is known not to exist.
     var isComplete: Bool { source == .store && !isRecovering }
 
-    /// The error for a client that asks about something that the directory lacks.
+    /// The error for a query that finds nothing while the view is incomplete.
     var incompleteReason: String {
         guard !isRecovering else {
             return "the store was restored, and instances are registering again; retry shortly"
@@ -47,8 +48,8 @@ struct KnownInstances: Sendable {
 
     var all: [ServiceInstance] { directory.names.flatMap(directory.instances(of:)) }
 
-    /// Whether the store's state at this revision is not a continuation of the view. The revision alone
-    /// misses a small bump, and a second restore of the same backup.
+    /// Whether the store's state at this revision is not a continuation of the view. The revision
+    /// alone misses a small bump, and a second restore of the same backup.
     func isRestore(revision next: Int64, of cluster: UInt64? = nil) -> Bool {
         if let cluster, let clusterID, cluster != clusterID { return true }
         return revision > 0 && (next < revision || next - revision >= Self.restoreRevisionGap)

@@ -1,8 +1,8 @@
 import JSONCoding
 import KVDiscovery
 
-/// What an agent with the Consul API stores about its node, so that a node without services is
-/// listed too. The key has no second slash, which makes readers of instances ignore it.
+/// The record that an agent with the Consul API stores for its node, so that a node without
+/// services is listed too. The key has no second slash, which makes readers of instances ignore it.
 struct NodeRecord: Hashable, Sendable {
     private static let marker: String = ".node:"
 

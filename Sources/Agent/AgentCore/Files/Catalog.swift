@@ -1,19 +1,19 @@
-/// Everything of one kind that files describe, in folders and in the store. While a file is broken, what it said
-/// before goes on.
+/// All definitions of one kind, from directories and from the store. While a file is invalid, its
+/// last valid definitions stay in effect.
 package struct Catalog<Item: Described>: Sendable {
-    /// Understands a file; its name tells the format and is named in faults.
+    /// Parses a file. Its name determines the format and appears in errors.
     package typealias Read = @Sendable (_ bytes: [UInt8], _ name: String) -> ReadFile<Item>
 
-    /// Things of one kind that a machine may have.
+    /// The maximum number of definitions of one kind on a node.
     static var maxItems: Int { 1_000 }
 
     private struct File {
         var bytes: [UInt8]?
-        /// The last contents that had no faults.
+        /// The last contents that had no errors.
         var validBytes: [UInt8]?
         var validFragments: [Item.Fragment] = []
         var content = ReadFile<Item>()
-        /// Whether all that it describes was known at some time.
+        /// Whether the file has ever been parsed completely.
         var isKnown = false
     }
 
@@ -25,15 +25,15 @@ package struct Catalog<Item: Described>: Sendable {
     /// The `snapshot` from before a restart. It replaces files that are invalid when first read.
     package var restored: [String: [UInt8]] = [:]
 
-    /// An empty catalog.
+    /// Creates an empty set.
     ///
-    /// - Parameter storedPrefix: what the names of files in the store begin with; nil if there are none.
+    /// - Parameter storedPrefix: the key prefix of definitions in the store; nil if there is none.
     package init(storedPrefix: String? = nil, read: @escaping Read) {
         self.storedPrefix = storedPrefix
         self.read = read
     }
 
-    /// Whether no file may describe more than is known.
+    /// Whether every file has been parsed at least once, so that no definition can be missing.
     package var isComplete: Bool { files.values.allSatisfy(\.isKnown) }
 
     /// The contents to restore after a restart, by file name.
@@ -90,8 +90,8 @@ package struct Catalog<Item: Described>: Sendable {
         file.isKnown = file.isKnown || content.isUnderstood
     }
 
-    /// What there is, in the order of the files' names, and what is wrong. A definition in the store
-    /// overrides a local one; two local definitions of the same thing are a fault.
+    /// The definitions in file name order, and the errors. A definition in the store overrides a
+    /// local one; two local definitions with the same identity are an error.
     package var content: ReadFile<Item> {
         var content = ReadFile<Item>()
         var origins: [Item.Identity: String] = [:]
@@ -132,12 +132,13 @@ package struct Catalog<Item: Described>: Sendable {
     ) throws(FileFault) {
         if let earlier {
             throw FileFault(
-                cause: "\(item.title) is described in \(earlier) already",
+                cause: "\(item.title) is already defined in \(earlier)",
                 remedy: "remove one of them")
         }
         guard content.items.count < maxItems else {
             throw FileFault(
-                cause: "\(item.title) is one too many", remedy: "a machine may have \(maxItems)")
+                cause: "\(item.title) exceeds the limit",
+                remedy: "define at most \(maxItems) per node")
         }
     }
 }

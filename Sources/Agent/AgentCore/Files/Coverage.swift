@@ -1,9 +1,10 @@
-/// How much is known of what files describe.
+/// How completely the definitions have been loaded.
 package enum Coverage: Comparable, Sendable {
-    /// Places are left that nobody has looked at.
+    /// Some directories or key prefixes have not been read yet.
     case some
-    /// A file or folder can't be read, and nobody knows what it said before: there may be more.
+    /// A file or directory is unreadable and has no earlier contents, so definitions may be
+    /// missing.
     case readable
-    /// There is nothing else.
+    /// All definitions are loaded.
     case all
 }

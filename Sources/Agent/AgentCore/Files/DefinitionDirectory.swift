@@ -10,7 +10,7 @@ package struct DefinitionDirectory: Hashable, Sendable {
         var skipped: [String: FileFault] = [:]
     }
 
-    /// Also ends symlink cycles.
+    /// Limits the nesting of subdirectories, which also ends symlink cycles.
     private static let maxDepth: Int = 8
     /// Templates, documentation and editors' backups, which are never definitions.
     private static let unrelatedEndings: [String] = [
@@ -90,7 +90,7 @@ package struct DefinitionDirectory: Hashable, Sendable {
                 file: directory, cause: "the directory does not exist",
                 remedy: "correct the path, or create it")
         } catch {
-            throw FileFault(file: directory, cause: "the folder can't be read: \(error)")
+            throw FileFault(file: directory, cause: "cannot read the directory: \(error)")
         }
     }
 }

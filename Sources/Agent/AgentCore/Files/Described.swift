@@ -1,13 +1,14 @@
-/// Something that people describe in files: a service, a template, a port.
+/// The definition of a service, template or TCP proxy.
 package protocol Described: Hashable, Sendable {
     associatedtype Identity: Hashable, Sendable
-    /// What a file can contribute to the definitions in other files.
+    /// The settings that a file can contribute to definitions in other files.
     associatedtype Fragment: DefinitionFragment = Never
-    /// What tells it from all others of its kind on this machine.
+    /// Identifies the definition among those of its kind on this node.
     var identity: Identity { get }
-    /// What messages call it.
+    /// The name of the definition in messages.
     var title: String { get }
-    /// Files that it reads or writes. They can be next to definitions without being one.
+    /// The files that the definition reads or writes. They can be in a definition directory without
+    /// being definitions.
     var referencedFiles: [String] { get }
 
     /// Applies the fragments to the items.
@@ -36,9 +37,9 @@ extension Never: DefinitionFragment {
     package var scope: String { "" }
 }
 
-/// What a file describes, and what is wrong in it.
+/// The definitions and errors of a parsed file.
 package struct ReadFile<Item: Described>: Sendable {
-    /// What makes sense.
+    /// The valid definitions.
     package var items: [Item] = []
     /// Settings that apply across files.
     package var fragments: [Item.Fragment] = []
@@ -46,13 +47,13 @@ package struct ReadFile<Item: Described>: Sendable {
     package var areFragmentsGuessed = false
     /// The normalized names of the settings that each item states explicitly.
     package var statedSettings: [Item.Identity: Set<String>] = [:]
-    /// What is wrong with the rest.
+    /// The errors in the remaining definitions.
     package var faults: [FileFault] = []
-    /// Whether the rest is understood, and only not allowed.
+    /// Whether the whole file was parsed, even if some definitions were rejected as untrusted.
     package var isUnderstood: Bool { faults.allSatisfy(\.isRefusal) }
     /// Settings and files that have no effect.
     package var warnings: [FileFault] = []
 
-    /// A file that describes nothing.
+    /// Creates a result without definitions.
     package init() {}
 }

@@ -2,8 +2,8 @@ import FileAccess
 import KVClient
 import Logging
 
-/// Follows the files that describe things of one kind, in folders and in the store, and hands on what they say
-/// whenever that changes.
+/// Watches the definitions of one kind, in directories and in the store, and delivers them whenever
+/// they change.
 package actor Descriptions<Item: Described> {
     private let client: KVClient
     private let directories: Set<DefinitionDirectory>
@@ -20,18 +20,18 @@ package actor Descriptions<Item: Described> {
     private var coverage = Coverage.some
     private var hasNews = false
     private var isHandingOn = false
-    /// Places that nobody has looked at yet.
+    /// The directories and key prefixes that have not been read yet.
     private var unread: Set<String>
-    /// Takes what is described, at the start and after each change.
+    /// Receives the definitions, at startup and after each change.
     package typealias Use =
         @Sendable (_ items: [Item], _ fragments: [Item.Fragment], _ coverage: Coverage) async ->
         Void
 
-    /// What is wrong now.
+    /// The current errors.
     package private(set) var faults: [FileFault] = []
 
     /// - Parameters:
-    ///   - storedPrefix: what keys begin with that hold such files as well; nil for none.
+    ///   - storedPrefix: the key prefix of definitions in the store; nil for none.
     ///   - cache: keeps the definitions across a restart.
     init(
         _ client: KVClient, directories: [DefinitionDirectory], storedPrefix: String?,
@@ -48,10 +48,10 @@ package actor Descriptions<Item: Described> {
         unread = Set(directories.map(\.source) + [storedPrefix].compactMap { $0 })
     }
 
-    /// Everything that is described; nil until all places have been looked at.
+    /// All definitions; nil until every source has been read.
     package var all: [Item]? { unread.isEmpty ? items ?? [] : nil }
 
-    /// Works until the task is cancelled.
+    /// Runs until the task is cancelled.
     package func run() async {
         cached = cache?.read() ?? [:]
         catalog.restored = cached
@@ -130,8 +130,8 @@ package actor Descriptions<Item: Described> {
         }
     }
 
-    /// Hands on what there is now, once at a time: whoever uses it may take a while, and what comes meanwhile comes
-    /// next.
+    /// Delivers the current definitions, one call at a time. Changes that arrive during a slow call
+    /// are delivered together after it.
     private func handOn() async {
         hasNews = true
         guard !isHandingOn else { return }
@@ -145,6 +145,7 @@ package actor Descriptions<Item: Described> {
 }
 
 extension DefinitionDirectory {
-    /// Differs from every key prefix, and between two uses of one path.
+    /// A source name that differs from every key prefix, and between the explicit and default use
+    /// of one path.
     fileprivate var source: String { (isExplicit ? "explicit directory " : "directory ") + path }
 }

@@ -1,19 +1,18 @@
-/// What is wrong with a file that people write, and where. The rest of the file, and all others, go on.
+/// An error in a definition file, with its location. It does not affect other definitions or files.
 package struct FileFault: Error, Hashable, Sendable, CustomStringConvertible {
     /// The file, or the key in the store.
     package var file: String
-    /// Counted from one; nil if it is about the whole file.
+    /// The 1-based line; nil if the error concerns the whole file.
     package var line: Int?
-    /// What is wrong.
     package var cause: String
-    /// What to do; empty if the cause says it.
+    /// How to fix the error; empty if the cause makes that obvious.
     package var remedy: String
-    /// Whether the file is understood, and asks for what it may not.
+    /// Whether the definition is valid, but was rejected because it requires trust.
     package var isRefusal = false
-    /// Whether it only reports something that has no effect.
+    /// Whether it only reports a setting or file that has no effect.
     package private(set) var isWarning = false
 
-    /// A fault in a line, or in the file as a whole.
+    /// Creates an error for a line, or for the whole file.
     package init(file: String = "", line: Int? = nil, cause: String, remedy: String = "") {
         self.file = file
         self.line = line
@@ -30,7 +29,7 @@ package struct FileFault: Error, Hashable, Sendable, CustomStringConvertible {
         return warning
     }
 
-    /// One line for humans.
+    /// The error as `FILE:LINE: CAUSE; REMEDY`.
     package var description: String {
         let place = file + (line.map { ":\($0)" } ?? "")
         return (place.isEmpty ? "" : "\(place): ") + cause + (remedy.isEmpty ? "" : "; \(remedy)")

@@ -1,10 +1,9 @@
 import JSONCoding
 import YAMLParsing
 
-/// A value in a file, with the line it stands in. Numbers and truths are texts here: what they should
-/// be is known by whoever asks.
+/// A value in a definition file, with its line. Numbers and booleans are kept as strings, because
+/// only the consumer has the expected type.
 package struct FileNode: Hashable, Sendable {
-    /// What there is.
     package indirect enum Value: Hashable, Sendable {
         case empty
         case text(String)
@@ -12,20 +11,19 @@ package struct FileNode: Hashable, Sendable {
         case object([Member])
     }
 
-    /// A value with its name.
+    /// A property of an object.
     package struct Member: Hashable, Sendable {
-        /// As written.
+        /// The name as written in the file.
         package let name: String
-        /// What stands behind it.
+        /// The property's value.
         package let node: FileNode
     }
 
-    /// Counted from one.
+    /// The 1-based line.
     package let line: Int
-    /// What there is.
     package let value: Value
 
-    /// How deep lists and objects may stand in each other.
+    /// The maximum nesting depth of lists and objects.
     static let maxDepth: Int = YAMLFile.maxDepth
 
     /// The elements of a list; any other value is a list of one.
@@ -56,11 +54,12 @@ package struct FileNode: Hashable, Sendable {
         }
     }
 
-    /// Reads a file: TOML or HCL if its name says so, otherwise JSON if it is that, and else YAML.
-    /// As in HashiCorp's tools, an HCL file can hold JSON, and a file with an unknown ending HCL.
+    /// Parses a file: as TOML or HCL if it has that extension, otherwise as JSON or else YAML. As
+    /// in HashiCorp's tools, an HCL file can hold JSON, and a file with an unknown extension can
+    /// hold HCL.
     package static func read(_ bytes: [UInt8], name: String = "") throws(FileFault) -> FileNode {
         if name.hasSuffix(".toml") { return try TOMLReader.read(bytes) }
-        // Editors on Windows put it there.
+        // Editors on Windows add a byte order mark.
         let mark: [UInt8] = [0xef, 0xbb, 0xbf]
         let text = bytes.starts(with: mark) ? Array(bytes.dropFirst(mark.count)) : bytes
         let first = text.first { $0 > 0x20 }
@@ -77,7 +76,7 @@ package struct FileNode: Hashable, Sendable {
         do throws(FileFault) {
             return try readJSON(text)
         } catch {
-            // YAML has braces as well, with plain words between them.
+            // YAML's flow style has braces as well, but usually unquoted keys.
             let isMeantAsJSON = text.drop { $0 <= 0x20 || $0 == first }.first == UInt8(ascii: "\"")
             guard !isMeantAsJSON else { throw error }
             guard name.hasSuffix(".json") else { return try readYAML(bytes) }
@@ -101,7 +100,7 @@ package struct FileNode: Hashable, Sendable {
     private static func readYAML(_ bytes: [UInt8]) throws(FileFault) -> FileNode {
         do throws(YAMLFault) {
             let root = try YAMLFile.read(
-                bytes, secondDocumentRemedy: "put it into a file of its own, or remove the ---",
+                bytes, secondDocumentRemedy: "move it to a separate file, or remove the ---",
                 convert: convert)
             return root ?? FileNode(line: 1, value: .empty)
         } catch {
@@ -130,7 +129,7 @@ package struct FileNode: Hashable, Sendable {
         for (index, entry) in entries.enumerated() {
             guard let name = entry.key.text else {
                 throw YAMLFault(
-                    line: entry.key.line, cause: "a name is missing here",
+                    line: entry.key.line, cause: "a mapping key must be a string",
                     remedy: "write `name: value`")
             }
             if entry.isMerged, lastIndex[name] != index { continue }

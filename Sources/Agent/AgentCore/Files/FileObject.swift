@@ -1,12 +1,13 @@
 import Settings
 
-/// Takes the members of an object one by one, under the names that people use: `DeregisterCriticalServiceAfter`
-/// is `deregister_critical_service_after`. What nobody asked for is a fault at the end, because it is a typo.
+/// Decodes the properties of an object one by one. Names match regardless of case and separators:
+/// `DeregisterCriticalServiceAfter` is `deregister_critical_service_after`. `finish` rejects unused
+/// properties, which are usually typos.
 package struct FileObject {
-    /// Where the object begins.
+    /// The line on which the object begins.
     package let line: Int
     private var members: [FileNode.Member]
-    /// Names that somebody asked for, for suggestions.
+    /// The names that have been requested, for suggestions.
     private var known: [String] = []
 
     /// Settings that can be repeated. Their values are concatenated.
@@ -14,11 +15,11 @@ package struct FileObject {
         "service", "services", "check", "checks", "template", "templates",
     ]
 
-    /// The members of a node, which has to be an object.
+    /// Creates a decoder for a node, which must be an object.
     package init(_ node: FileNode, _ what: String) throws(FileFault) {
         guard let written = node.mergedMembers else {
             throw FileFault(
-                line: node.line, cause: "\(what) has to be an object",
+                line: node.line, cause: "\(what) must be an object",
                 remedy: "write `name: value` lines, or braces in JSON")
         }
         line = node.line
@@ -37,7 +38,7 @@ package struct FileObject {
             else {
                 throw FileFault(
                     line: member.node.line,
-                    cause: "\(member.name) stands in line \(first.line) already",
+                    cause: "\(member.name) is already set on line \(first.line)",
                     remedy: "remove one of them")
             }
             repeated[index, default: first.elements] += member.node.elements
@@ -49,7 +50,7 @@ package struct FileObject {
         }
     }
 
-    /// A name without capitals and what parts its words.
+    /// Normalizes a name to lower case without `_` and `-`.
     static func plain(_ name: String) -> String {
         name.lowercased().filter { $0 != "_" && $0 != "-" }
     }
@@ -64,7 +65,7 @@ package struct FileObject {
         return members.filter { plainNames.contains(Self.plain($0.name)) }
     }
 
-    /// A member's value, and its line; nil if it isn't there or empty.
+    /// Removes a property and returns its value; nil if it is absent or null.
     package mutating func take(_ name: String) -> FileNode? {
         known.append(name)
         let plain = Self.plain(name)
@@ -75,18 +76,19 @@ package struct FileObject {
         return node.value == .empty ? nil : node
     }
 
-    /// Refuses what is left.
+    /// Rejects any property that has not been taken.
     package func finish() throws(FileFault) {
         guard let member = members.first else { return }
         let nearest = NearestName.find(member.name, among: known)
         throw FileFault(
-            line: member.node.line, cause: "there is no setting \(member.name) here",
-            remedy: nearest.map { "is it \($0)?" } ?? "known are \(known.joined(separator: ", "))")
+            line: member.node.line, cause: "unknown setting \(member.name)",
+            remedy: nearest.map { "the closest match is \($0)" }
+                ?? "use one of \(known.joined(separator: ", "))")
     }
 
-    // MARK: - Values of one kind
+    // MARK: - Typed values
 
-    /// A text, under the first of these names that is there.
+    /// Takes a string under the first of these names that is present.
     package mutating func text(_ names: String...) throws(FileFault) -> String? {
         for name in names {
             if let text = try text(name) { return text }
@@ -94,16 +96,16 @@ package struct FileObject {
         return nil
     }
 
-    /// A text.
+    /// Takes a string.
     package mutating func text(_ name: String) throws(FileFault) -> String? {
         guard let node = take(name) else { return nil }
         guard case .text(let text) = node.value else {
-            throw FileFault(line: node.line, cause: "\(name) has to be a text")
+            throw FileFault(line: node.line, cause: "\(name) must be a string")
         }
         return text
     }
 
-    /// The first non-empty text under one of these names. Go programs treat `""` as unset.
+    /// Takes the first non-empty string under one of these names. Go programs treat `""` as unset.
     mutating func nonEmptyText(_ names: String...) throws(FileFault) -> String? {
         for name in names {
             if let text = try text(name), !text.isEmpty { return text }
@@ -111,55 +113,55 @@ package struct FileObject {
         return nil
     }
 
-    /// A whole number from a range.
+    /// Takes an integer within a range.
     package mutating func number(
         _ name: String, _ range: ClosedRange<Int>
     ) throws(FileFault) -> Int? {
         guard let node = take(name) else { return nil }
-        // Generators write whole numbers as 80.0, too.
+        // Some generators write integers as 80.0.
         guard case .text(let text) = node.value,
             let number = Int(text.hasSuffix(".0") ? text.dropLast(2) : text[...]),
             range.contains(number)
         else {
             throw FileFault(
                 line: node.line,
-                cause: "\(name) has to be a number from \(range.lowerBound) to \(range.upperBound)")
+                cause: "\(name) must be an integer from \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
 
-    /// `true` or `false`.
+    /// Takes a boolean.
     package mutating func truth(_ name: String) throws(FileFault) -> Bool? {
         guard let node = take(name) else { return nil }
         guard case .text(let text) = node.value, let truth = GoNumber.truth(text) else {
-            throw FileFault(line: node.line, cause: "\(name) has to be true or false")
+            throw FileFault(line: node.line, cause: "\(name) must be true or false")
         }
         return truth
     }
 
-    /// A length of time such as `10s`, at least `least`.
+    /// Takes a duration such as `10s`, which must be at least `least`.
     package mutating func duration(
         _ name: String, atLeast least: Duration = .zero
     ) throws(FileFault) -> Duration? {
         guard let node = take(name), node.value != .text("") else { return nil }
         guard case .text(let text) = node.value, let duration = GoDuration.parse(text) else {
             throw FileFault(
-                line: node.line, cause: "\(name) has to be a length of time",
+                line: node.line, cause: "\(name) must be a duration",
                 remedy: "write it as 10s or 1m30s")
         }
         guard duration >= least else {
-            throw FileFault(line: node.line, cause: "\(name) has to be \(least) at least")
+            throw FileFault(line: node.line, cause: "\(name) must be at least \(least)")
         }
         return duration
     }
 
-    /// A list of texts; a single text is a list of one.
+    /// Takes a list of strings; a single string is a list of one.
     package mutating func texts(_ name: String) throws(FileFault) -> [String]? {
         guard let node = take(name) else { return nil }
         return try Self.texts(node, name)
     }
 
-    /// Texts by their names.
+    /// Takes a map of strings.
     package mutating func textsByName(_ name: String) throws(FileFault) -> [String: String]? {
         guard let node = take(name) else { return nil }
         var texts: [String: String] = [:]
@@ -170,7 +172,7 @@ package struct FileObject {
         return texts
     }
 
-    /// Lists of texts by their names, in order.
+    /// Takes a map of string lists, in file order.
     package mutating func listsByName(
         _ name: String
     ) throws(FileFault) -> [(name: String, values: [String])]? {
@@ -182,7 +184,7 @@ package struct FileObject {
         return lists
     }
 
-    /// The elements of a list; a single value is a list of one.
+    /// Takes the elements of a list; a single value is a list of one.
     package mutating func elements(_ name: String) -> [FileNode] {
         take(name)?.elements ?? []
     }
@@ -192,7 +194,7 @@ package struct FileObject {
     ) throws(FileFault) -> [FileNode.Member] {
         if node.value == .list([]) { return [] }
         guard let members = node.mergedMembers else {
-            throw FileFault(line: node.line, cause: "\(name) has to have names and values")
+            throw FileFault(line: node.line, cause: "\(name) must be a map of names to values")
         }
         return members
     }
@@ -205,12 +207,12 @@ package struct FileObject {
             var texts: [String] = []
             for element in elements {
                 guard case .text(let text) = element.value else {
-                    throw FileFault(line: element.line, cause: "\(name) has to hold texts")
+                    throw FileFault(line: element.line, cause: "\(name) must contain only strings")
                 }
                 texts.append(text)
             }
             return texts
-        case .object: throw FileFault(line: node.line, cause: "\(name) has to be a text or a list")
+        case .object: throw FileFault(line: node.line, cause: "\(name) must be a string or a list")
         }
     }
 }

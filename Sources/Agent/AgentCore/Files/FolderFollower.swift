@@ -1,14 +1,14 @@
 import FileAccess
 
-/// The files of a folder with some endings, told again whenever one of them changes.
+/// Yields the definition files of a directory, and again whenever one of them changes.
 ///
-/// The kernel says when something happens there. Where it doesn't, on network shares and in folders that are made or
-/// mounted later, files are looked at now and then.
+/// It uses inotify, and also polls to cover network file systems and directories that are created
+/// or mounted later.
 package struct FolderFollower: AsyncSequence, Sendable {
-    /// A file, or why it can't be read.
+    /// A file's contents, or the error that prevented reading it.
     package typealias Contents = Result<[UInt8], FileFault>
 
-    /// Larger files aren't written by people.
+    /// Handwritten definitions are never larger.
     private static let maxFileBytes = 1 << 20
     private static let pause = Duration.seconds(5)
     /// Editors and tools write a file in several steps.
@@ -16,15 +16,14 @@ package struct FolderFollower: AsyncSequence, Sendable {
 
     private let directory: DefinitionDirectory
 
-    /// Follows the definition files in a directory.
+    /// Watches the definition files in a directory.
     package init(_ directory: DefinitionDirectory) { self.directory = directory }
 
-    /// Follows the files whose names end like this; names that begin with a dot are left out.
+    /// Watches the files with these extensions, except those whose names begin with a dot.
     package init(_ folder: String, endings: [String]) {
         self.init(DefinitionDirectory(folder, endings: endings))
     }
 
-    /// One reader's place.
     package struct Iterator: AsyncIteratorProtocol {
         private let follower: FolderFollower
         private var known: DefinitionDirectory.Listing?
@@ -41,8 +40,8 @@ package struct FolderFollower: AsyncSequence, Sendable {
             wakeups = timer.makeAsyncIterator()
         }
 
-        /// All files by their paths, as soon as something is different; nil if the task is cancelled. A folder that
-        /// can't be read is one of them, beside those that were there before.
+        /// Waits for a change and returns all files by path; nil if the task is cancelled. An
+        /// unreadable directory appears as a failed entry, next to the files that were read before.
         package mutating func next() async -> [String: Contents]? {
             while !Task.isCancelled {
                 do throws(FileFault) {
@@ -69,7 +68,6 @@ package struct FolderFollower: AsyncSequence, Sendable {
         }
     }
 
-    /// Begins to follow.
     package func makeAsyncIterator() -> Iterator { Iterator(self) }
 
     private static func read(_ path: String) -> Contents {
@@ -78,7 +76,7 @@ package struct FolderFollower: AsyncSequence, Sendable {
         } catch {
             let cause =
                 error.isTooLarge
-                ? "is larger than \(maxFileBytes) bytes" : "can't be read: \(error.reason)"
+                ? "is larger than \(maxFileBytes) bytes" : "cannot be read: \(error.reason)"
             return .failure(FileFault(file: path, cause: "the file \(cause)"))
         }
     }

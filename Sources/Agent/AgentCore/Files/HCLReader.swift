@@ -1,5 +1,5 @@
-/// Reads HCL as consul-template and Consul's agent have it: names with values, and blocks in braces. Blocks of the
-/// same name are a list.
+/// Parses the HCL of consul-template and Consul agent files: attributes, and blocks in braces.
+/// Blocks with the same name form a list.
 struct HCLReader: TextReading {
     let text: [Character]
     var place = 0
@@ -9,17 +9,17 @@ struct HCLReader: TextReading {
 
     private init(_ text: [Character]) { self.text = text }
 
-    /// A whole file.
+    /// Parses a whole file.
     static func read(_ bytes: [UInt8]) throws(FileFault) -> FileNode {
         var reader = HCLReader(try characters(of: bytes))
         let members = try reader.readMembers(depth: 0)
-        guard reader.next == nil else { throw reader.fault("this } ends nothing") }
+        guard reader.next == nil else { throw reader.fault("unmatched }") }
         return FileNode(line: 1, value: .object(members))
     }
 
     // MARK: - Blocks
 
-    /// Everything up to a closing brace, or to the file's end.
+    /// Reads attributes and blocks up to a closing brace or the end of the file.
     private mutating func readMembers(depth: Int) throws(FileFault) -> [FileNode.Member] {
         var members: [FileNode.Member] = []
         var blocks: [String: [FileNode]] = [:]
@@ -30,7 +30,7 @@ struct HCLReader: TextReading {
                 members.append(FileNode.Member(name: name, node: try readValue(depth: depth)))
             } else {
                 let block = try readBlock(of: name, depth: depth)
-                // The first one stands for all of them until they are known.
+                // The first block is a placeholder until all blocks with its name are read.
                 if blocks[name] == nil { members.append(FileNode.Member(name: name, node: block)) }
                 blocks[name, default: []].append(block)
             }
@@ -46,9 +46,9 @@ struct HCLReader: TextReading {
         }
     }
 
-    /// `{ ... }`, or `"label" { ... }`, which is a block in a block.
+    /// Reads `{ ... }`, or `"label" { ... }`, which is a nested block.
     private mutating func readBlock(of name: String, depth: Int) throws(FileFault) -> FileNode {
-        guard depth < FileNode.maxDepth else { throw fault("blocks stand too deep in each other") }
+        guard depth < FileNode.maxDepth else { throw fault("blocks are nested too deeply") }
         let start = line
         if next == "\"" {
             let label = try readText()
@@ -57,10 +57,10 @@ struct HCLReader: TextReading {
             return FileNode(
                 line: start, value: .object([FileNode.Member(name: label, node: block)]))
         }
-        guard take("{") else { throw fault("a = or { belongs behind \(name)") }
+        guard take("{") else { throw fault("expected = or { after \(name)") }
         let members = try readMembers(depth: depth + 1)
         guard take("}") else {
-            throw FileFault(line: start, cause: "the block that begins here has no end")
+            throw FileFault(line: start, cause: "the block that begins here is not closed")
         }
         return FileNode(line: start, value: .object(members))
     }
@@ -68,14 +68,14 @@ struct HCLReader: TextReading {
     private mutating func readName() throws(FileFault) -> String {
         if next == "\"" { return try readText() }
         let name = takeAll { $0.isLetter || $0.isNumber || "_-.".contains($0) }
-        guard !name.isEmpty else { throw fault("a name is missing here") }
+        guard !name.isEmpty else { throw fault("expected a name") }
         return name
     }
 
     // MARK: - Values
 
     private mutating func readValue(depth: Int) throws(FileFault) -> FileNode {
-        guard try skipSpace() else { throw fault("a value is missing at the end") }
+        guard try skipSpace() else { throw fault("expected a value at the end of the file") }
         let start = line
         switch next {
         case "\"": return FileNode(line: start, value: .text(try readText()))
@@ -87,15 +87,15 @@ struct HCLReader: TextReading {
     }
 
     private mutating func readList(depth: Int) throws(FileFault) -> [FileNode] {
-        guard depth < FileNode.maxDepth else { throw fault("lists stand too deep in each other") }
+        guard depth < FileNode.maxDepth else { throw fault("lists are nested too deeply") }
         place += 1
         var elements: [FileNode] = []
         while true {
-            guard try skipSpace() else { throw fault("the list has no end") }
+            guard try skipSpace() else { throw fault("the list is not closed") }
             if take("]") { return elements }
             elements.append(try readValue(depth: depth))
             guard try skipSpace(), take(",") || next == "]" else {
-                throw fault("a comma or ] belongs here")
+                throw fault("expected a comma or ]")
             }
         }
     }
@@ -116,10 +116,11 @@ struct HCLReader: TextReading {
             default: result.append(letter)
             }
         }
-        throw fault("the text in this line has no end")
+        throw fault("unterminated string")
     }
 
-    /// Where a `${ ... }` that begins here ends. HCL keeps it verbatim, even if it contains quotes.
+    /// The end of the `${ ... }` that begins here. HCL keeps it verbatim, even if it contains
+    /// quotes.
     private var interpolationEnd: Int? {
         guard text[place...].starts(with: ["$", "{"]) else { return nil }
         var (depth, quoteCount) = (0, 0)
@@ -137,15 +138,16 @@ struct HCLReader: TextReading {
         return nil
     }
 
-    /// The lines between `<<WORD` and `WORD`; with `<<-WORD` they lose as much space as the last one has.
+    /// Reads a heredoc between `<<WORD` and `WORD`. With `<<-WORD`, the indentation of the closing
+    /// line is removed from all lines.
     private mutating func readLines() throws(FileFault) -> String {
         let start = line
         place += 1
-        guard take("<") else { throw fault("this is no value") }
+        guard take("<") else { throw fault("expected a value") }
         let isIndented = take("-")
         let word = takeAll { $0.isLetter || $0.isNumber || $0 == "_" }
         guard !word.isEmpty, next?.isNewline == true else {
-            throw fault("one word belongs behind <<", remedy: "write <<EOF")
+            throw fault("expected a heredoc delimiter after <<", remedy: "write <<EOF")
         }
         var lines: [String] = []
         while next != nil {
@@ -160,13 +162,13 @@ struct HCLReader: TextReading {
             lines.append(content)
         }
         throw FileFault(
-            line: start, cause: "the text that begins here has no end",
-            remedy: "put \(word) into a line of its own behind it")
+            line: start, cause: "the heredoc that begins here is not closed",
+            remedy: "end it with \(word) on a line of its own")
     }
 
-    // MARK: - Space
+    // MARK: - Whitespace
 
-    /// Passes over comments, too; false at the end.
+    /// Skips whitespace and comments; returns false at the end of the file.
     private mutating func skipSpace() throws(FileFault) -> Bool {
         while let letter = next {
             if letter.isWhitespace {
@@ -192,6 +194,6 @@ struct HCLReader: TextReading {
             }
             step()
         }
-        throw FileFault(line: start, cause: "the comment that begins here has no end")
+        throw FileFault(line: start, cause: "the comment that begins here is not closed")
     }
 }

@@ -2,8 +2,8 @@ import KVClient
 import KVRollouts
 import Logging
 
-/// What happens to a part of the store, for as long as the task lives: even a missing right may be granted without
-/// a restart.
+/// The updates of a key prefix until the task is cancelled. It retries even after a rejection,
+/// because a missing permission may be granted without a restart.
 struct StoreFollower: AsyncSequence {
     typealias Failure = Never
 
@@ -16,9 +16,9 @@ struct StoreFollower: AsyncSequence {
     struct Iterator: AsyncIteratorProtocol {
         private let follower: StoreFollower
         private var notices: SeenRange.Iterator
-        /// The last notice told why the range can't be followed.
+        /// Whether the last update reported that the watch was rejected.
         private var isRefused = false
-        /// The refusal that was logged last, so that retries do not repeat it.
+        /// The last logged rejection, so that retries do not log it again.
         private var loggedRefusal: String?
 
         fileprivate init(_ follower: StoreFollower) {
@@ -39,7 +39,7 @@ struct StoreFollower: AsyncSequence {
             } catch {
                 let name = String(decoding: follower.prefix, as: UTF8.self)
                 if loggedRefusal != "\(error)" {
-                    follower.log.error("\(name) can't be followed: \(error)")
+                    follower.log.error("cannot watch \(name): \(error)")
                 }
                 loggedRefusal = "\(error)"
                 isRefused = true
@@ -52,12 +52,12 @@ struct StoreFollower: AsyncSequence {
 }
 
 extension KVClient {
-    /// What happens to the keys that begin like this.
+    /// Watches a key prefix.
     func followForever(_ prefix: [UInt8], log: Logger) -> StoreFollower {
         StoreFollower(prefix: prefix, log: log) { .plain(self.follow(.prefix(prefix))) }
     }
 
-    /// The same as an instance sees it while rollouts go on.
+    /// Watches a key prefix as a subscriber, which sees the values of the rollouts that target it.
     func followForever(
         _ prefix: [UInt8], as instance: InstanceIdentity, _ reports: InstanceReports, log: Logger
     ) -> StoreFollower {
@@ -65,12 +65,12 @@ extension KVClient {
             .instance(
                 self.follow(.prefix(prefix), as: instance, reports: reports) { error in
                     log.info(
-                        "rollouts can't be read, so templates have the stable values: \(error)")
+                        "cannot read rollouts, so templates use the stable values: \(error)")
                 })
         }
     }
 
-    /// What happens to the keys that begin like this.
+    /// Watches a key prefix.
     func followForever(_ prefix: String, log: Logger) -> StoreFollower {
         followForever(Array(prefix.utf8), log: log)
     }

@@ -1,17 +1,17 @@
-/// What descriptions in the store may make this machine do.
+/// Restricts what definitions in the store may do on this node.
 ///
-/// Whoever writes into the store could otherwise run programs and replace files on every machine, with the agent's
-/// rights.
+/// Without it, any client with write permission could run programs and replace files on every node,
+/// with the agent's privileges.
 struct StoredTrust: Sendable {
-    /// What the names of files in the store begin with; nil if there are none.
+    /// The key prefix of definitions in the store; nil if there is none.
     let prefix: String?
-    /// Whether the store may do what files on this machine may.
+    /// Whether definitions in the store are trusted like local files.
     let isFull: Bool
 
     private static let remedy =
-        "describe it in a file on the machine, or start the agent with --trust-store"
+        "define it in a local file, or start the agent with --trust-store"
 
-    /// Leaves out of a stored file what only files on this machine may ask for.
+    /// Removes the definitions that require trust from a stored file, and reports each as an error.
     func limit<Item>(
         _ content: ReadFile<Item>, of name: String, _ isDangerous: (Item) -> String?
     ) -> ReadFile<Item> {
@@ -30,7 +30,7 @@ struct StoredTrust: Sendable {
         return limited
     }
 
-    /// The same for services, whose top-level checks can run programs too.
+    /// Also rejects top-level checks that run programs.
     func limit(
         services content: ReadFile<ServiceDefinition>, of name: String
     ) -> ReadFile<ServiceDefinition> {
@@ -50,7 +50,7 @@ struct StoredTrust: Sendable {
 }
 
 extension ServiceDefinition {
-    /// Why it needs trust; nil if it doesn't.
+    /// Why the definition requires trust; nil if it does not.
     var danger: String? {
         checks.contains(where: \.runsProgram) ? "has a check that runs a program" : nil
     }
@@ -66,6 +66,6 @@ extension CheckDefinition {
 }
 
 extension TemplateDefinition {
-    /// Why it needs trust.
+    /// Why the definition requires trust, which every template does.
     var danger: String? { "writes a file" }
 }

@@ -1,6 +1,7 @@
-/// Reads what resources of confd are made of: tables, and below them names with texts, numbers, truths and lists.
+/// Parses the TOML subset of confd's template resources: tables with strings, numbers, booleans and
+/// arrays.
 ///
-/// Dates and tables in braces aren't read: no setting here is one.
+/// Dates and inline tables are not supported, because no setting uses them.
 struct TOMLReader: TextReading {
     let text: [Character]
     var place = 0
@@ -8,7 +9,7 @@ struct TOMLReader: TextReading {
 
     private init(_ text: [Character]) { self.text = text }
 
-    /// A whole file.
+    /// Parses a whole file.
     static func read(_ bytes: [UInt8]) throws(FileFault) -> FileNode {
         var reader = TOMLReader(try characters(of: bytes))
         return try reader.readFile()
@@ -23,20 +24,20 @@ struct TOMLReader: TextReading {
                 let isElement = take("[")
                 let name = try readName()
                 guard take("]"), !isElement || take("]") else {
-                    throw fault("a ] belongs behind the table's name")
+                    throw fault("expected ] after the table name")
                 }
                 tables.append((name, line, []))
             } else {
                 let name = try readName()
                 guard take("=") else {
-                    throw fault("a = belongs behind \(name.joined(separator: "."))")
+                    throw fault("expected = after \(name.joined(separator: "."))")
                 }
                 let node = try readValue(depth: 0)
                 tables[tables.count - 1].members.append(Self.nested(name, node))
             }
             skipSpace()
             guard next == nil || next?.isNewline == true || next == "#" else {
-                throw fault("something follows where the line should end")
+                throw fault("expected the end of the line")
             }
         }
         let members =
@@ -67,7 +68,7 @@ struct TOMLReader: TextReading {
                 let part = takeAll {
                     $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-")
                 }
-                guard !part.isEmpty else { throw fault("a name is missing here") }
+                guard !part.isEmpty else { throw fault("expected a name") }
                 parts.append(part)
             }
             skipSpace()
@@ -83,21 +84,21 @@ struct TOMLReader: TextReading {
     private mutating func readValue(depth: Int) throws(FileFault) -> FileNode {
         skipSpace()
         let start = line
-        guard let first = next else { throw fault("a value is missing at the end") }
+        guard let first = next else { throw fault("expected a value at the end of the file") }
         switch first {
         case "\"", "'": return FileNode(line: start, value: .text(try readText()))
         case "[":
             guard depth < FileNode.maxDepth else {
-                throw fault("lists stand too deep in each other")
+                throw fault("lists are nested too deeply")
             }
             place += 1
             var elements: [FileNode] = []
             while true {
-                guard skipSpaceAndLines() else { throw fault("the list has no end") }
+                guard skipSpaceAndLines() else { throw fault("the list is not closed") }
                 if take("]") { return FileNode(line: start, value: .list(elements)) }
                 elements.append(try readValue(depth: depth + 1))
                 guard skipSpaceAndLines(), take(",") || next == "]" else {
-                    throw fault("a comma or ] belongs here")
+                    throw fault("expected a comma or ]")
                 }
             }
         default:
@@ -110,7 +111,7 @@ struct TOMLReader: TextReading {
         let quote = text[place]
         let isLong = text[place...].starts(with: [quote, quote, quote])
         place += isLong ? 3 : 1
-        // A line's end right behind the marks is no part of the text.
+        // A newline directly after the opening quotes is not part of the string.
         if isLong, next?.isNewline == true { step() }
         var result = ""
         while let letter = next {
@@ -124,23 +125,24 @@ struct TOMLReader: TextReading {
                 result.append(letter)
                 continue
             }
-            // At the end of a line the text goes on behind the next one's space.
+            // A backslash at the end of a line continues the string after the next line's
+            // indentation.
             if next?.isNewline == true {
                 while next?.isWhitespace == true { step() }
             } else {
                 result += try readEscape()
             }
         }
-        throw FileFault(line: start, cause: "the text that begins here has no end")
+        throw FileFault(line: start, cause: "the string that begins here is not closed")
     }
 
-    // MARK: - Space
+    // MARK: - Whitespace
 
     private mutating func skipSpace() {
         while next == " " || next == "\t" { place += 1 }
     }
 
-    /// Passes over comments, too; false at the end.
+    /// Skips whitespace and comments; returns false at the end of the file.
     private mutating func skipSpaceAndLines() -> Bool {
         while let letter = next {
             if letter == "#" {

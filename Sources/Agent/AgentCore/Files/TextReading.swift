@@ -1,16 +1,16 @@
-/// What readers of settings for humans have in common: a place in a text, and values as TOML and HCL write them.
+/// The scanning that the TOML and HCL parsers share: a cursor, literals and escape sequences.
 protocol TextReading {
     var text: [Character] { get }
     var place: Int { get set }
-    /// Counted from one.
+    /// The 1-based line.
     var line: Int { get set }
 }
 
 extension TextReading {
-    /// The characters of a file, without the mark that editors on Windows put before them.
+    /// Decodes a file, dropping the byte order mark that editors on Windows add.
     static func characters(of bytes: [UInt8]) throws(FileFault) -> [Character] {
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw FileFault(cause: "the text isn't UTF-8", remedy: "save the file as UTF-8")
+            throw FileFault(cause: "the file is not valid UTF-8", remedy: "save the file as UTF-8")
         }
         let characters = Array(text)
         return characters.first == "\u{feff}" ? Array(characters.dropFirst()) : characters
@@ -29,7 +29,7 @@ extension TextReading {
         return true
     }
 
-    /// Takes characters of one line, as long as there are such.
+    /// Consumes matching characters, stopping at the end of the line.
     mutating func takeAll(where isWanted: (Character) -> Bool) -> String {
         let start = place
         while let letter = next, !letter.isNewline, isWanted(letter) { place += 1 }
@@ -40,17 +40,17 @@ extension TextReading {
         FileFault(line: line, cause: cause, remedy: remedy)
     }
 
-    /// A number, or `true` or `false`.
+    /// Reads a number, `true` or `false`.
     mutating func readWord() throws(FileFault) -> String {
         let word = takeAll { $0.isLetter || $0.isNumber || "+-._".contains($0) }
         let number = word.replacing("_", with: "")
         guard word == "true" || word == "false" || Double(number) != nil else {
-            throw fault("this is no value", remedy: "put texts between quotation marks")
+            throw fault("expected a value", remedy: "put strings in quotes")
         }
         return Double(number) == nil ? word : number
     }
 
-    /// What stands behind a backslash.
+    /// Reads the escape sequence after a backslash.
     mutating func readEscape() throws(FileFault) -> String {
         guard let letter = next else { return "" }
         step()
@@ -66,11 +66,12 @@ extension TextReading {
         case "x", "u", "U":
             let digits = String(text[place...].prefix(letter == "x" ? 2 : letter == "u" ? 4 : 8))
             guard let number = UInt32(digits, radix: 16), let scalar = Unicode.Scalar(number) else {
-                throw fault("\\\(letter) takes a character's number")
+                throw fault("\\\(letter) must be followed by a hexadecimal code point")
             }
             place += digits.count
             return String(Character(scalar))
-        default: throw fault("there is no \\\(letter)", remedy: "write \\\\ for a backslash")
+        default:
+            throw fault("unknown escape sequence \\\(letter)", remedy: "write \\\\ for a backslash")
         }
     }
 }

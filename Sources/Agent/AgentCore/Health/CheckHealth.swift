@@ -1,32 +1,32 @@
 import KVDiscovery
 
-/// What the results of one check come to, one after the other: a change takes as many in a row as the check says.
+/// The state of one health check. A change of status requires the configured number of consecutive
+/// results.
 package struct CheckHealth: Hashable, Sendable {
-    /// Where it stands.
     package private(set) var status: ServiceInstance.Status
-    /// Why it came to that; empty until there was a result.
+    /// The output of the result that set the status; empty before the first result.
     package private(set) var reason = ""
-    /// Since when.
+    /// When the status last changed.
     package private(set) var since: ContinuousClock.Instant
-    /// The newest result, whether it changed anything or not.
+    /// The latest result, even if it did not change the status.
     package private(set) var last: CheckResult?
     private var successes = 0
     private var failures = 0
 
-    /// A check without results.
+    /// Creates the state of a check that has not run yet.
     package init(_ definition: CheckDefinition, at now: ContinuousClock.Instant) {
         status = definition.initialStatus
         since = now
     }
 
-    /// Takes over where it stood for an agent before this one: that holds until there is a result.
+    /// Adopts the status from before the agent's restart, which applies until the first result.
     package mutating func recall(_ earlier: ServiceInstance.Check) {
         guard last == nil else { return }
         status = earlier.status
         reason = earlier.reason
     }
 
-    /// Takes a result in; true if the status changed.
+    /// Records a result; returns true if the status changed.
     package mutating func take(
         _ result: CheckResult, _ rows: CheckDefinition.Rows, at now: ContinuousClock.Instant
     ) -> Bool {
@@ -48,7 +48,7 @@ package struct CheckHealth: Hashable, Sendable {
         }
         guard let next else { return false }
         guard next != status else {
-            // Until now there was no reason at all.
+            // The initial status has no reason yet.
             if isFirst { reason = result.reason }
             return false
         }
@@ -58,7 +58,8 @@ package struct CheckHealth: Hashable, Sendable {
         return true
     }
 
-    /// The same state for a check that tries something else from now on: its first result counts at once.
+    /// The same status for a check whose probe has changed. Its next result takes effect
+    /// immediately.
     package func renewed() -> CheckHealth {
         var health = self
         health.last = nil

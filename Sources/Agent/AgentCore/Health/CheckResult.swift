@@ -1,18 +1,18 @@
 import KVDiscovery
 
-/// What one try of a check came to.
+/// The result of one run of a health check.
 package struct CheckResult: Hashable, Sendable {
-    /// Bytes of a reason that are kept.
+    /// Longer reasons are truncated.
     static let maxReasonBytes = 4_096
 
     /// `passing`, `warning` or `critical`.
     package var status: ServiceInstance.Status
-    /// Why, for whoever looks after the service.
+    /// The check's output, for the operator.
     package var reason: String
-    /// Whether it counts without others in a row, as a command that never ended does.
+    /// Whether the result bypasses the threshold of consecutive results, as a script timeout does.
     package var countsAtOnce = false
 
-    /// A result; a long reason is cut.
+    /// Creates a result, truncating a long reason.
     package init(_ status: ServiceInstance.Status, _ reason: String, countsAtOnce: Bool = false) {
         self.status = status
         let bytes = reason.utf8

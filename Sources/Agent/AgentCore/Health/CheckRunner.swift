@@ -1,19 +1,19 @@
 import KVDiscovery
 import NIOCore
 
-/// Tries what a check says, once.
+/// Runs the probe of a health check once.
 package struct CheckRunner: Sendable {
     /// Lets a probe that times out by itself report its own, more detailed reason.
     private static let grace = Duration.milliseconds(100)
 
     private let eventLoops: any EventLoopGroup
 
-    /// A runner whose connections run on these event loops.
+    /// Creates a runner whose connections use these event loops.
     package init(on eventLoops: any EventLoopGroup) {
         self.eventLoops = eventLoops
     }
 
-    /// The result, within the check's time.
+    /// Runs a check and returns within its timeout.
     package func run(_ check: CheckDefinition) async -> CheckResult {
         if let result = await withTimeout(check.timeout + Self.grace, { await probe(check) }) {
             return result
@@ -43,8 +43,8 @@ package struct CheckRunner: Sendable {
                 host: host, port: port, security, timeout: check.timeout, on: eventLoops)
         case .unusable(let reason): CheckResult(.critical, reason, countsAtOnce: true)
         case .command(let words): await command(words, timeout: check.timeout)
-        // Only the service itself can tell.
-        case .report: CheckResult(.critical, "the service didn't report in time")
+        // A TTL check is run only when its TTL has expired.
+        case .report: CheckResult(.critical, "the TTL expired without an update")
         }
     }
 

@@ -5,7 +5,7 @@ import TextDecoding
 
 /// The URL of an HTTP check or of a redirect, which can contain `user:password@`.
 struct CheckURL {
-    /// Why a text is no URL that can be requested. It never quotes the text.
+    /// Why a string is not a usable URL. It never quotes the string.
     struct Invalid: Error, CustomStringConvertible {
         let description: String
     }

@@ -4,7 +4,7 @@ import NIOCore
 import NIOPosix
 import SecureTransport
 
-/// Connects to a service.
+/// The TCP check, and the connection setup that other probes share.
 enum ConnectionProbe {
     static func run(
         host: String, port: Int, _ security: CheckDefinition.Security?, timeout: Duration,
@@ -14,17 +14,17 @@ enum ConnectionProbe {
             try await withConnection(host, port, security, timeout, on: eventLoops) { _ in
             } use: { _ in
             }
-            return CheckResult(.passing, "\(host) takes connections on port \(port)")
+            return CheckResult(.passing, "connected to \(host) on port \(port)")
         } catch {
             return CheckResult(.critical, ProbeFailure.text(error, timeout))
         }
     }
 
-    /// Opens a connection, over TLS if asked for, and closes it after its use.
+    /// Opens a connection, with TLS if `security` is set, and closes it after `use`.
     ///
     /// - Parameters:
-    ///   - protocols: what is offered in TLS.
-    ///   - prepare: adds handlers.
+    ///   - protocols: the ALPN protocols to offer.
+    ///   - prepare: adds channel handlers.
     static func withConnection<Prepared: Sendable, Value: Sendable>(
         _ host: String, _ port: Int, _ security: CheckDefinition.Security?, _ timeout: Duration,
         on eventLoops: any EventLoopGroup, protocols: [String] = [],
@@ -44,7 +44,7 @@ enum ConnectionProbe {
             channel.eventLoop.makeCompletedFuture {
                 let secured = channel.eventLoop.makePromise(of: Void.self)
                 channel.closeFuture.whenComplete { _ in
-                    secured.fail(TLSFailure("the connection ended before it was secure"))
+                    secured.fail(TLSFailure("the connection closed during the TLS handshake"))
                 }
                 if let material {
                     try addTLSClient(
@@ -76,18 +76,18 @@ enum ConnectionProbe {
     }
 }
 
-/// Why a check had no answer, in words.
+/// Describes why a probe got no response.
 enum ProbeFailure {
     /// The check's timeout has passed.
     struct TimedOut: Error {}
 
-    static func noAnswer(_ timeout: Duration) -> String { "no answer within \(timeout)" }
+    static func noAnswer(_ timeout: Duration) -> String { "no response within \(timeout)" }
 
     static func text(_ error: any Error, _ timeout: Duration) -> String {
         switch error {
         case let failure as NIOConnectionError:
             failure.connectionErrors.first.map { text($0.error, timeout) }
-                ?? "the host name \"\(failure.host)\" can't be resolved"
+                ?? "cannot resolve the host name \"\(failure.host)\""
         case let error as IOError: String(cString: strerror(error.errnoCode))
         case ChannelError.connectTimeout, is TimedOut: noAnswer(timeout)
         default: "\(error)"

@@ -3,9 +3,9 @@ import HTTP2
 import KVDiscovery
 import NIOCore
 
-/// Asks gRPC's own health service.
+/// Queries the standard gRPC health service.
 enum GRPCProbe {
-    /// `ServingStatus` of its answer.
+    /// The names of the `ServingStatus` values.
     private static let states = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"]
 
     static func run(

@@ -2,9 +2,9 @@ import KVDiscovery
 import NIOCore
 import NIOHTTP1
 
-/// Sends an HTTP/1.1 request and judges the response.
+/// Sends an HTTP/1.1 request and maps the response to a check status.
 ///
-/// It connects like the other probes, and so verifies certificates by the same rules. It follows
+/// It connects like the other probes, and so verifies certificates in the same way. It follows
 /// redirects itself, because their targets need the same validation as the check's own URL.
 enum HTTPProbe {
     private static let maxRedirects = 5
@@ -138,7 +138,7 @@ private final class ResponseReader: ChannelInboundHandler {
         guard let promise = promise.take() else { return }
         guard var received else { return promise.fail(error) }
         if !isComplete {
-            // The start of a secret would not be recognized and redacted.
+            // Drop the last word: a truncated secret would not be recognized and redacted.
             let end = received.body.lastIndex { " \t\r\n\"',;<>".utf8.contains($0) }
             received.body = Array(received.body.prefix(end ?? 0))
         }

@@ -1,20 +1,20 @@
 import KVDiscovery
 import Logging
 
-/// Runs the checks of all services on this machine, and tells what others should find of them.
+/// Runs the health checks of all services on this node, and publishes the resulting instances.
 ///
-/// Each check has a task of its own, so a frozen one holds up nobody, and runs once at a time.
+/// Each check has its own task, so a blocked check delays no other, and its runs never overlap.
 package actor HealthMonitor {
     package typealias Place = ServiceDefinition.Place
 
     private struct Watched {
         var health: ServiceHealth
         var tasks: [CheckDefinition: Task<Void, Never>] = [:]
-        /// Reports that services made by themselves, by the id of their check.
+        /// When each TTL check was last updated, by check ID.
         var reports: [String: ContinuousClock.Instant] = [:]
     }
 
-    /// The first try of a check comes within this time.
+    /// The maximum delay before a check's first run.
     private static let longestStart = Duration.seconds(1)
 
     private let machine: ServiceDefinition.Machine
@@ -24,12 +24,12 @@ package actor HealthMonitor {
     private let publish: Publish
     private var services: [Place: Watched] = [:]
     private var published: (instances: [ServiceInstance], areAll: Bool)?
-    /// How many of the services are known. Others hear nothing while places are left to be looked at: what they
-    /// found until the agent was restarted stays.
+    /// How completely the definitions are loaded. Nothing is published until all sources have been
+    /// read, so the registrations from before a restart stay in place.
     private var coverage = Coverage.some
     private var earlier: [ServiceInstance] = []
 
-    /// Hears the instances that others should find, whenever one of them changes, and whether there are no more.
+    /// Receives the instances to register whenever one changes, and whether the list is complete.
     package typealias Publish =
         @Sendable (_ instances: [ServiceInstance], _ areAll: Bool) async -> Void
 
@@ -45,12 +45,12 @@ package actor HealthMonitor {
         self.publish = publish
     }
 
-    /// Everything that is known, for `kvagent status`.
+    /// The health of all services, for `kvagent status`.
     package var state: [(place: Place, health: ServiceHealth)] {
         services.sorted { $0.key < $1.key }.map { ($0.key, $0.value.health) }
     }
 
-    /// Ends all checks.
+    /// Cancels all checks.
     package func stop() {
         for service in services.values { for task in service.tasks.values { task.cancel() } }
         services = [:]
@@ -58,7 +58,8 @@ package actor HealthMonitor {
 
     // MARK: - Services
 
-    /// What others find since before the agent was restarted: it holds until the first results.
+    /// Adopts the check statuses that were registered before the agent's restart. They apply until
+    /// the first results.
     package func recall(_ instances: [ServiceInstance]) async {
         earlier = instances
         let now = ContinuousClock.now
@@ -75,7 +76,7 @@ package actor HealthMonitor {
         services[place]?.health.recall(earlier.remove(at: index).checks, at: now)
     }
 
-    /// Replaces the services. What didn't change goes on undisturbed.
+    /// Replaces the services. Unchanged checks keep running.
     package func watch(_ definitions: [ServiceDefinition], _ coverage: Coverage) async {
         self.coverage = coverage
         clients?.reserve(for: definitions.flatMap(\.checks))
@@ -85,7 +86,7 @@ package actor HealthMonitor {
         for (place, service) in services where !wanted.contains(place) {
             for task in service.tasks.values { task.cancel() }
             services[place] = nil
-            log.notice("a service is no longer described", metadata: place.metadata)
+            log.notice("a service definition was removed", metadata: place.metadata)
         }
         for (place, definition) in zip(places, definitions) {
             if services[place] == nil {
@@ -117,8 +118,8 @@ package actor HealthMonitor {
         if case .report(let limit) = check.probe {
             return await awaitReports(check, of: place, within: limit)
         }
-        // The first result comes soon; from then on the checks are spread over their interval, so that they
-        // don't all run at the same moment.
+        // The first run is early. Later runs are spread over the interval, so that the checks do
+        // not all run at once.
         var pause = Self.random(upTo: min(check.interval, Self.longestStart))
         var isSpread = false
         while true {
@@ -157,11 +158,11 @@ package actor HealthMonitor {
         }
     }
 
-    /// What `report` did.
+    /// The outcome of a TTL check update.
     package enum Reported: Equatable, Sendable {
         case accepted
         case unknown
-        /// Several TTL checks match; these are their ids.
+        /// Several TTL checks match; these are their IDs.
         case ambiguous([String])
     }
 
@@ -193,7 +194,7 @@ package actor HealthMonitor {
     }
 
     private func take(_ result: CheckResult, _ check: CheckDefinition, of place: Place) async {
-        // A check that was changed meanwhile has nothing to say.
+        // Discard the result if the check's definition changed during the run.
         guard var health = services[place]?.health,
             let index = health.definition.checks.firstIndex(of: check)
         else { return }

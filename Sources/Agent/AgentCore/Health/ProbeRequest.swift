@@ -3,7 +3,7 @@ import TextDecoding
 
 /// The request of an HTTP check, validated so that it can be sent as it is.
 struct ProbeRequest {
-    /// Headers whose values are no credentials, and stay readable in a check's output.
+    /// Headers whose values are not credentials, and stay readable in a check's output.
     private static let publicHeaders: Set<String> = [
         "accept", "accept-encoding", "accept-language", "cache-control", "connection",
         "content-type", "host", "user-agent", "x-forwarded-proto",
@@ -22,7 +22,7 @@ struct ProbeRequest {
     private let passwords: [String]
     private var secrets = ValueRedactor()
 
-    /// - Throws: a fault that does not quote the request, which may hold credentials.
+    /// - Throws: an error that does not quote the request, which may hold credentials.
     init(_ check: CheckDefinition.Request) throws(FileFault) {
         do {
             url = try CheckURL(check.url)
@@ -77,7 +77,7 @@ struct ProbeRequest {
     var head: HTTPRequestHead {
         var headers = headers
         if !headers.contains(name: "host") { headers.add(name: "host", value: url.authority) }
-        // A reused connection would say nothing about new ones.
+        // A reused connection would not show whether the service accepts new ones.
         headers.replaceOrAdd(name: "connection", value: "close")
         headers.remove(name: "transfer-encoding")
         headers.remove(name: "content-length")
@@ -87,7 +87,7 @@ struct ProbeRequest {
         return HTTPRequestHead(version: .http1_1, method: method, uri: url.target, headers: headers)
     }
 
-    /// Becomes the request that a redirect asks for (RFC 9110, section 15.4).
+    /// Changes the request to follow a redirect (RFC 9110, section 15.4).
     mutating func redirect(to location: String, status: UInt) throws(CheckURL.Invalid) {
         let next = try url.resolving(location)
         if status == 303 ? method != .HEAD : status < 303 && method == .POST {
@@ -100,7 +100,7 @@ struct ProbeRequest {
         url = next
     }
 
-    /// Removes the credentials from a text, such as an error page that echoes the request.
+    /// Removes the credentials from a string, such as an error page that echoes the request.
     func redact(_ text: String) -> String {
         secrets.redact(passwords.reduce(text) { $0.replacing($1, with: "<redacted>") })
     }

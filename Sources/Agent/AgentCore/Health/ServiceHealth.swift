@@ -1,25 +1,25 @@
 import KVDiscovery
 
-/// A service with what its checks say: what others are told of it.
+/// A service and the state of its checks, from which its registered instance is derived.
 package struct ServiceHealth: Sendable {
-    /// Bytes of a check's reason that others see; the agent itself knows more.
+    /// The maximum size of a check's reason in the store. The agent's own status has more of it.
     private static let maxStoredBytes = 256
 
-    /// What its file says.
     package private(set) var definition: ServiceDefinition
-    /// Where each of its checks stands, in their order.
+    /// The state of each check, in definition order.
     package private(set) var checks: [CheckHealth]
-    /// Since when the service is critical; nil if it isn't.
+    /// When the service became critical; nil if it is not critical.
     private var criticalSince: ContinuousClock.Instant?
 
-    /// A service whose checks have said nothing yet.
+    /// Creates the state of a service whose checks have not run yet.
     package init(_ definition: ServiceDefinition, at now: ContinuousClock.Instant) {
         self.definition = definition
         checks = definition.checks.map { CheckHealth($0, at: now) }
         noteSeverity(at: now)
     }
 
-    /// Takes over what the checks said to an agent before this one: it holds until they say something.
+    /// Adopts the check statuses from before the agent's restart, which apply until the first
+    /// results.
     package mutating func recall(
         _ earlier: [ServiceInstance.Check], at now: ContinuousClock.Instant
     ) {
@@ -36,7 +36,7 @@ package struct ServiceHealth: Sendable {
         noteSeverity(at: now)
     }
 
-    /// What one of its checks came to; true if others are to be told something else now.
+    /// Records a check's result; returns true if the check's status changed.
     package mutating func take(
         _ result: CheckResult, ofCheck index: Int, at now: ContinuousClock.Instant
     ) -> Bool {
@@ -46,7 +46,7 @@ package struct ServiceHealth: Sendable {
         return hasChanged
     }
 
-    /// Takes a new description over. Checks that are still the same keep what they know.
+    /// Replaces the definition. Unchanged checks keep their state.
     package mutating func update(
         _ definition: ServiceDefinition, at now: ContinuousClock.Instant
     ) {
@@ -68,7 +68,7 @@ package struct ServiceHealth: Sendable {
         criticalSince = isCritical ? criticalSince ?? now : nil
     }
 
-    /// When the service is to be taken out of the store if nothing changes; nil for never.
+    /// When the service will be deregistered if it stays critical; nil for never.
     package var removal: ContinuousClock.Instant? {
         guard let criticalSince else { return nil }
         let pauses = zip(definition.checks, checks).compactMap { definition, check in
@@ -77,7 +77,7 @@ package struct ServiceHealth: Sendable {
         return pauses.min().map { criticalSince + $0 }
     }
 
-    /// What others find in the store; nil if it was critical for too long.
+    /// The instance to register; nil if the service has been critical for too long.
     package func instance(
         on machine: ServiceDefinition.Machine, at now: ContinuousClock.Instant
     ) -> ServiceInstance? {

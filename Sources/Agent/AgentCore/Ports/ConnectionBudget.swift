@@ -1,9 +1,9 @@
-/// How many connections there may be, and how many new ones a second.
+/// Limits a proxy's concurrent connections and its rate of new connections.
 struct ConnectionBudget {
     let maxConnections: Int
     let maxNewPerSecond: Int?
     private(set) var connections = 0
-    /// New connections that may begin now; it fills with time, up to those of a second.
+    /// A token bucket for new connections, which holds at most one second's worth.
     private var credit: Double
     private var last: ContinuousClock.Instant
 
@@ -14,7 +14,7 @@ struct ConnectionBudget {
         last = now
     }
 
-    /// Whether one more may begin; it then counts until `end`.
+    /// Admits a connection if the limits allow it. It is counted until `end` is called.
     mutating func begin(at now: ContinuousClock.Instant) -> Bool {
         guard connections < maxConnections else { return false }
         if let maxNewPerSecond {

@@ -1,7 +1,6 @@
 import NIOCore
 
-/// One end of two connections that are one: what comes in here goes out there, no faster than the other side
-/// takes it, and the end of one direction leaves the other open.
+/// One half of a bidirectional relay between two channels, with backpressure and half-closure.
 final class JoinedChannels: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -55,7 +54,7 @@ final class JoinedChannels: ChannelDuplexHandler {
     }
 
     func read(context: ChannelHandlerContext) {
-        // The other side has enough for now.
+        // Apply backpressure while the other channel is not writable.
         if partner?.context?.channel.isWritable ?? true {
             context.read()
         } else {

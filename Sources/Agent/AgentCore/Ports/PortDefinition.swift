@@ -1,50 +1,50 @@
 import KVDiscovery
 import Settings
 
-/// A port on this machine that leads to a service, wherever its instances are.
+/// The definition of a TCP proxy from a local port to a service's instances.
 package struct PortDefinition: Described {
     /// The service's name.
     package var service: String
-    /// Only instances with this tag; nil for all.
+    /// Selects only instances with this tag; nil for all.
     package var tag: String?
-    /// Where it listens.
+    /// The listen host.
     package var host = "127.0.0.1"
-    /// The port.
+    /// The listen port.
     package var port: Int
-    /// How an instance is chosen.
+    /// The load-balancing strategy.
     package var strategy = PickStrategy.roundRobin
     /// Whether instances in the agent's zone are preferred; nil follows `--prefer-zone`.
     package var prefersZone: Bool?
-    /// Connections at a time; more are turned away at once.
+    /// The limit on concurrent connections. Excess connections are closed immediately.
     package var maxConnections = 10_000
-    /// New connections a second; nil for any number.
+    /// The limit on new connections per second; nil for no limit.
     package var maxNewPerSecond: Int?
-    /// How long a try to connect may take.
+    /// The timeout of one connection attempt.
     package var connectTimeout = Duration.seconds(2)
-    /// How long connections to an instance that left may go on.
+    /// The grace period for connections to a removed instance.
     package var drainTime = Duration.seconds(30)
 
     package var identity: Int { port }
-    package var title: String { "port \(port)" }
+    package var title: String { "the proxy on port \(port)" }
 
-    /// A port with usual settings.
+    /// Creates a definition with default settings.
     package init(service: String, port: Int) {
         self.service = service
         self.port = port
     }
 
-    /// Reads a port.
+    /// Decodes a definition.
     init(_ object: inout FileObject) throws(FileFault) {
         guard let service = try object.text("service", "name") else {
             throw FileFault(
-                line: object.line, cause: "the port has no service", remedy: "add service")
+                line: object.line, cause: "the proxy has no service", remedy: "add service")
         }
         guard let text = try object.text("listen", "port"),
             let address = try? ServerAddress(text.contains(":") ? text : "127.0.0.1:\(text)"),
             let port = address.port
         else {
             throw FileFault(
-                line: object.line, cause: "listen is missing or no address",
+                line: object.line, cause: "listen is missing or is not an address",
                 remedy: "write it as 127.0.0.1:PORT")
         }
         self.init(service: service, port: port)
@@ -54,7 +54,7 @@ package struct PortDefinition: Described {
             guard let strategy = PickStrategy(rawValue: name) else {
                 let names = PickStrategy.allCases.map(\.rawValue).joined(separator: ", ")
                 throw FileFault(
-                    line: object.line, cause: "there is no strategy \(name)", remedy: "use \(names)"
+                    line: object.line, cause: "unknown strategy \(name)", remedy: "use \(names)"
                 )
             }
             self.strategy = strategy

@@ -1,15 +1,15 @@
-/// A file that describes ports: `port`, `ports`, or one port without that word around it.
+/// A file of TCP proxy definitions: a `ports` list, or a single definition at the top level.
 package enum PortFile {
-    /// What the names of such files end with.
+    /// The supported file extensions.
     package static let endings = [".json", ".yaml", ".yml"]
 
-    /// What a file describes.
+    /// Parses a file.
     package static func read(_ bytes: [UInt8]) -> ReadFile<PortDefinition> {
         var content = ReadFile<PortDefinition>()
         do throws(FileFault) {
             for node in try ports(in: FileNode.read(bytes)) {
                 do throws(FileFault) {
-                    var port = try FileObject(node, "a port")
+                    var port = try FileObject(node, "a proxy")
                     content.items.append(try PortDefinition(&port))
                 } catch {
                     content.faults.append(error)

@@ -2,7 +2,7 @@ import KVDiscovery
 import Logging
 import NIOCore
 
-/// Keeps the ports of this machine open, and tells them which instances there are.
+/// Starts and stops this node's TCP proxies, and keeps their instances up to date.
 package actor PortKeeper {
     private struct Open {
         let port: ServicePort
@@ -17,7 +17,7 @@ package actor PortKeeper {
     private var ports: [Int: Open] = [:]
     private var directory: ServiceDirectory?
 
-    /// A keeper without ports.
+    /// Creates a manager without proxies.
     package init(
         _ machine: ServiceDefinition.Machine, _ clients: ClientBudget,
         on eventLoops: any EventLoopGroup, log: Logger
@@ -28,7 +28,7 @@ package actor PortKeeper {
         self.log = log
     }
 
-    /// Replaces the ports. Connections through those that are gone go on until they end by themselves.
+    /// Replaces the proxies. Open connections through a removed proxy continue until they close.
     package func replace(_ definitions: [PortDefinition]) async {
         for (number, open) in ports where !definitions.contains(open.port.definition) {
             try? await open.channel?.close()
@@ -38,14 +38,15 @@ package actor PortKeeper {
             let port = ServicePort(definition, preferring: preference(of: definition), log: log)
             if let directory { port.update(directory.instances(matching: definition.service)) }
             var open = Open(port: port)
-            // Registered before binding suspends, so that `heard` reaches it meanwhile.
+            // Registered before binding suspends, so that instance updates reach the proxy
+            // meanwhile.
             ports[definition.port] = open
             do {
                 open.channel = try await port.open(on: eventLoops, clients)
             } catch {
-                open.trouble = "the port can't be taken: \(error)"
+                open.trouble = "cannot listen on the port: \(error)"
                 log.error(
-                    "a port can't be taken; choose another one, or end who has it",
+                    "cannot listen for a TCP proxy; free the port or change its listen setting",
                     metadata: ["port": "\(definition.port)", "cause": "\(error)"])
             }
             ports[definition.port] = open
@@ -62,7 +63,7 @@ package actor PortKeeper {
         return machine.zone
     }
 
-    /// The services look like this now.
+    /// Updates the instances of all proxies.
     package func heard(_ directory: ServiceDirectory) {
         self.directory = directory
         for open in ports.values {
@@ -70,19 +71,18 @@ package actor PortKeeper {
         }
     }
 
-    /// A port and how it is.
+    /// The state of one proxy.
     package struct Status: Sendable {
-        /// The port.
         package let definition: PortDefinition
-        /// Connections that are open now.
+        /// The number of open connections.
         package let connections: Int
-        /// Instances that take connections.
+        /// The number of instances that receive connections.
         package let instances: Int
-        /// Why it doesn't work; nil if it does.
+        /// Why the proxy is not listening; nil if it is.
         package let trouble: String?
     }
 
-    /// All ports, by their numbers.
+    /// The state of all proxies, ordered by port.
     package var status: [Status] {
         ports.sorted { $0.key < $1.key }.map { _, open in
             let load = open.port.load

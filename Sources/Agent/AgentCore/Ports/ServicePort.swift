@@ -5,7 +5,7 @@ import NIOPosix
 import SocketTransport
 import Synchronization
 
-/// Listens on this machine and passes connections on to a service's healthy instances.
+/// Listens on a local port and forwards connections to a service's healthy instances.
 package final class ServicePort: Sendable {
     private struct State {
         var pool: ServicePool
@@ -15,12 +15,11 @@ package final class ServicePort: Sendable {
         var instances: [ServiceInstance] = []
     }
 
-    /// What it does.
     package let definition: PortDefinition
     private let state: Mutex<State>
     private let log: Logger
 
-    /// A port that doesn't listen yet.
+    /// Creates a proxy. Call `open` to start listening.
     package init(_ definition: PortDefinition, preferring preference: ZonePreference?, log: Logger)
     {
         self.definition = definition
@@ -30,7 +29,7 @@ package final class ServicePort: Sendable {
         state = Mutex(State(pool: pool, budget: ConnectionBudget(definition, at: .now)))
     }
 
-    /// Takes the port.
+    /// Binds the port.
     package func open(
         on eventLoops: any EventLoopGroup, _ clients: ClientBudget
     ) async throws -> any Channel {
@@ -38,7 +37,7 @@ package final class ServicePort: Sendable {
         try await ServerBootstrap.listener(on: eventLoops, clients, descriptorsEach: 2)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            // Nothing is read before somebody is there to take it.
+            // Do not read from the client until the upstream connection is established.
             .childChannelOption(.autoRead, value: false)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -51,20 +50,21 @@ package final class ServicePort: Sendable {
             .bind(to: ListenAddress.first(host: definition.host, port: definition.port)).get()
     }
 
-    /// Connections there are now, and the instances that take them.
+    /// The numbers of open connections and of usable instances.
     package var load: (connections: Int, instances: Int) {
         state.withLock { ($0.budget.connections, $0.pool.instances.count) }
     }
 
     // MARK: - Instances
 
-    /// The service's instances are these now. Those that left keep their connections for a while.
+    /// Replaces the instances. Connections to removed instances are closed after the drain time.
     package func update(_ instances: [ServiceInstance]) {
         let tag = definition.tag?.lowercased()
         var wanted = instances.filter { instance in
             tag == nil || instance.tags.contains { $0.lowercased() == tag }
         }
-        // The pool identifies instances by ID, which is unique only within one spelling of the name.
+        // The pool identifies instances by ID, which is unique only within one spelling of the
+        // name.
         for index in wanted.indices where wanted[index].service != definition.service {
             wanted[index].id = "\(wanted[index].service)/\(wanted[index].id)"
         }
@@ -96,7 +96,7 @@ package final class ServicePort: Sendable {
     private func begin(_ client: any Channel) {
         guard state.withLock({ $0.budget.begin(at: .now) }) else {
             log.warning(
-                "a connection was turned away: there are as many as the port may have",
+                "rejected a connection: the proxy is at max_connections or max_new_per_second",
                 metadata: ["service": "\(definition.service)"])
             return client.close(promise: nil)
         }
@@ -105,11 +105,11 @@ package final class ServicePort: Sendable {
         connect(client, key, tried: [])
     }
 
-    /// Tries one instance after the other until one takes the connection.
+    /// Tries the instances in turn until one accepts the connection.
     private func connect(_ client: any Channel, _ key: String, tried: Set<String>) {
         guard let instance = state.withLock({ $0.pool.take(key: key, without: tried) }) else {
             log.warning(
-                "no instance takes the connection",
+                "closed a client connection, because no instance is reachable",
                 metadata: ["service": "\(definition.service)", "tried": "\(tried.count)"])
             return client.close(promise: nil)
         }
@@ -160,7 +160,8 @@ package final class ServicePort: Sendable {
     }
 }
 
-/// Calls back when a connection stands: before that it looks like one that has ended.
+/// Runs a callback when the channel becomes active. Until then it cannot be distinguished from a
+/// closed channel.
 private final class OnceActive: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 

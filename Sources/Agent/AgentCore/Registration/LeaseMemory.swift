@@ -2,16 +2,15 @@ import FileAccess
 import FoundationEssentials
 import Logging
 
-/// Remembers the agent's lease in a file, so that a restarted agent goes on with it.
+/// Saves the agent's lease ID in a file, so that a restarted agent can resume the lease.
 package struct LeaseMemory: Sendable {
     private let path: String
 
-    /// A memory in this file.
     package init(path: String) {
         self.path = path
     }
 
-    /// The lease from before; nil if there is none.
+    /// The saved lease ID; nil if there is none.
     func read() -> Int64? {
         guard let data = try? Data(contentsOf: URL(filePath: path)) else { return nil }
         return Int64(String(decoding: data, as: UTF8.self).prefix { $0 != "\n" }, radix: 16)
@@ -24,7 +23,7 @@ package struct LeaseMemory: Sendable {
             try AtomicFile.write(Array(line.utf8), to: URL(filePath: path).path, isSynced: true)
         } catch {
             log.warning(
-                "the lease can't be remembered; after a restart everything is registered anew",
+                "cannot save the lease ID, so a restart registers all instances again; check --state",
                 metadata: ["file": "\(path)", "cause": "\(error)"])
         }
     }

@@ -1,13 +1,13 @@
 import KVDiscovery
 
-/// Which keys this agent should have in the store, and which of them it knows to be there.
+/// The instances that this agent should register, and those known to be in the store.
 struct Placement {
     typealias Place = ServiceDefinition.Place
 
-    /// What is to be done next.
+    /// A write that brings the store closer to the desired state.
     enum Step: Equatable {
         case put(ServiceInstance)
-        /// The keys of an instance that is no longer wanted, by its last state.
+        /// Deletes the keys of an instance, given as it was last registered.
         case remove(ServiceInstance)
 
         var instance: ServiceInstance {
@@ -24,7 +24,7 @@ struct Placement {
         }
     }
 
-    /// Identifies a step whatever the instance's state.
+    /// Identifies a step regardless of the instance's state.
     fileprivate struct StepID: Hashable {
         let place: Place
         let isPut: Bool
@@ -33,20 +33,20 @@ struct Placement {
     /// The last failure of a step that is still needed.
     private struct Failure {
         let step: Step
-        /// The store's reason; nil if the failure may have nothing to do with this record.
+        /// The store's reason; nil if the failure may be unrelated to this record.
         let rejection: String?
         /// Failed steps are retried in the order in which they failed.
         let number: Int
         var mayRetry: Bool
     }
 
-    /// Nil until it is known: what stands there from before a restart stays until then.
+    /// The desired instances. While it is nil, registrations from before a restart are left alone.
     private var wanted: [Place: ServiceInstance]?
-    /// What stands in the store under this agent's lease.
+    /// The instances in the store under this agent's lease.
     private var placed: [Place: ServiceInstance] = [:]
-    /// Those from before a restart that nobody has wanted since.
+    /// The instances from before a restart that no definition has claimed since.
     private var unclaimed: Set<Place> = []
-    /// Whether nothing else may be wanted.
+    /// Whether the set of desired instances is complete.
     private var areAll = false
     private var failures: [StepID: Failure] = [:]
     private var failureCount: Int = 0
@@ -54,7 +54,7 @@ struct Placement {
     /// The instances that are in the store.
     var registered: [ServiceInstance] { placed.values.sorted { Place($0) < Place($1) } }
 
-    /// Replaces what should be there.
+    /// Replaces the desired instances.
     mutating func want(_ instances: [ServiceInstance], areAll: Bool) {
         wanted = Dictionary(instances.map { (Place($0), $0) }, uniquingKeysWith: { $1 })
         self.areAll = areAll
@@ -88,7 +88,7 @@ struct Placement {
         return steps
     }
 
-    /// The failure of exactly this step. A record that has changed gets a new chance at once.
+    /// The failure of exactly this step, so that a changed record is retried immediately.
     private func failure(of step: Step) -> Failure? {
         failures[step.id].flatMap { $0.step == step ? $0 : nil }
     }
@@ -103,7 +103,7 @@ struct Placement {
             .min { $0.1 < $1.1 }?.0
     }
 
-    /// Whether it is known what should be there, and all of it is, except for rejected records.
+    /// Whether the desired instances are known and all are registered, except for rejected records.
     var isSettled: Bool {
         wanted != nil && pending.allSatisfy { failure(of: $0)?.rejection != nil }
     }
@@ -114,7 +114,7 @@ struct Placement {
             .compactMap { failure in failure.rejection.map { (failure.step.instance, $0) } }
     }
 
-    /// A step was taken.
+    /// Records a successful step.
     mutating func took(_ step: Step) {
         failures[step.id] = nil
         switch step {
@@ -125,10 +125,10 @@ struct Placement {
 
     /// Records a failed step, and returns whether its reason is new.
     ///
-    /// - Parameter rejection: the reason, if the store rejects this very record.
+    /// - Parameter rejection: the reason, if the store rejects this particular record.
     @discardableResult
     mutating func failed(_ step: Step, rejection: String?) -> Bool {
-        // It may have been withdrawn while it was in flight.
+        // The step may have become unnecessary while it was in flight.
         guard pending.contains(where: { $0.id == step.id }) else { return false }
         failureCount += 1
         let failure = Failure(
@@ -136,22 +136,23 @@ struct Placement {
         return failures.updateValue(failure, forKey: step.id)?.rejection != rejection
     }
 
-    /// Offers the rejected steps once more: rules, permissions and the quota can change.
+    /// Allows a retry of the rejected steps, because validation rules, permissions and the quota
+    /// can change.
     mutating func retryRejected() {
         for id in failures.keys { failures[id]?.mayRetry = true }
     }
 
-    /// What was found in the store under this agent's lease, from before.
+    /// Records the instances that were registered under this agent's lease before a restart.
     mutating func found(_ instances: [ServiceInstance]) {
         for instance in instances { placed[Place(instance)] = instance }
         unclaimed = Set(instances.map(Place.init))
         claim()
     }
 
-    /// The lease is gone, and everything with it.
+    /// Records that the lease has expired, which deleted all keys.
     mutating func lostAll() { placed = [:] }
 
-    /// Somebody else changed or removed an instance's key.
+    /// Records that another client changed or deleted an instance's key.
     mutating func lost(service: String, id: String) {
         for place in placed.keys where place.service == service && place.id == id {
             placed[place] = nil

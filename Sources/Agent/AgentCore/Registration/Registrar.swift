@@ -5,22 +5,24 @@ import KVDiscovery
 import Logging
 import NIOCore
 
-/// Keeps this machine's instances in the store, under one lease that is renewed as long as the agent lives.
+/// Keeps this node's instances registered in the store, under one lease that is renewed while the
+/// agent runs.
 package actor Registrar {
-    /// How registering goes.
+    /// The status of registration.
     package enum Condition: Equatable, Sendable {
-        /// Nothing was said to a server yet.
+        /// No request has completed yet.
         case starting
         case active
-        /// No server takes anything; what is registered lives on until the lease ends.
+        /// Requests are failing. Existing registrations remain until the lease expires.
         case waiting(String)
     }
 
-    /// Pauses between tries while the store can't be changed.
+    /// The interval between retries while writes fail.
     private static let retryPause = Duration.seconds(1)
-    /// Two agents that claim the same key would otherwise take it from each other all the time.
+    /// The delay before a changed key is restored. Two agents that claim the same key would
+    /// otherwise overwrite each other continuously.
     private static let repairPause = Duration.seconds(5)
-    /// How often a record that the store rejects is offered again.
+    /// The interval between retries of a record that the store rejects.
     private static let rejectionPause = Duration.seconds(5)
 
     private let client: KVClient
@@ -31,26 +33,27 @@ package actor Registrar {
     private var placement = Placement()
     /// The arguments of the last `publish`.
     private var published: (instances: [ServiceInstance], areAll: Bool)?
-    /// Nil until they are read. Registering earlier would put a drained instance back in service.
+    /// Nil until the overrides are read. Registering earlier would put a drained instance back in
+    /// service.
     private var overrides: OverrideTable?
-    /// Ids that had to be changed because another machine has an instance of that name.
+    /// The IDs that were changed because another node has an instance with the same ID.
     private var changedIDs: [String: String] = [:]
     /// The agent's current lease; 0 until it has one.
     package private(set) var leaseID: Int64 = 0
-    /// Whether it is known what stands there from before.
+    /// Whether the registrations from before a restart have been read.
     private var hasRecalled = false
-    /// How registering goes.
     package private(set) var condition = Condition.starting
     private let wishes = Wakeups()
     /// Fires when a round of writes has finished or failed.
     private var roundEnded: ChangeSignal = ChangeSignal()
     private var stepCount: Int = 0
 
-    /// A registrar that has not begun.
+    /// Creates a registrar. Call `run` to start it.
     ///
     /// - Parameters:
-    ///   - memory: remembers the lease, so that a restart of the agent disturbs nobody.
-    ///   - ttlSeconds: how long instances stay after the agent's last sign of life.
+    ///   - leaseFile: saves the lease ID, so that a restart of the agent does not deregister
+    ///     anything.
+    ///   - ttlSeconds: the TTL of the lease.
     package init(
         _ client: KVClient, _ keys: InstanceKeys, memory: LeaseMemory, ttlSeconds: Int64,
         log: Logger
@@ -76,9 +79,10 @@ package actor Registrar {
             cause: "the store rejects this registration: \(cause)")
     }
 
-    /// Says which instances others should find from now on.
+    /// Sets the instances to register.
     ///
-    /// - Parameter areAll: false if there may be more: what stands there from before a restart stays then.
+    /// - Parameter isComplete: false if there may be more instances. Registrations from before a
+    ///   restart are then kept.
     package func publish(_ instances: [ServiceInstance], areAll: Bool) {
         published = (instances, areAll)
         updateWanted()
@@ -103,7 +107,7 @@ package actor Registrar {
         }
     }
 
-    /// What happened to the keys of services: others may have changed ours.
+    /// Restores this agent's keys if the watch events show that another client changed them.
     package func heard(_ events: [Etcd.Event]) async {
         let suspects = events.filter { event in
             guard event.type == .delete || event.kv.lease != leaseID else { return false }
@@ -112,7 +116,7 @@ package actor Registrar {
         guard !suspects.isEmpty else { return }
         try? await Task.sleep(for: Self.repairPause)
         for event in suspects {
-            // By now it is known which of the changes were our own.
+            // After the delay, the agent's own writes have completed and can be ruled out.
             let key = event.kv.keyText
             guard let instance = ownInstance(at: key) else { continue }
             do {
@@ -121,13 +125,14 @@ package actor Registrar {
                 continue
             }
             log.warning(
-                "somebody changed an instance of ours; it is put back", metadata: ["key": "\(key)"])
+                "another client changed a local instance's key; restoring it",
+                metadata: ["key": "\(key)"])
             placement.lost(service: instance.service, id: instance.id)
         }
         wishes.wake()
     }
 
-    /// The registered instance that should stand under a key.
+    /// The registered instance that belongs under a key.
     private func ownInstance(at key: String) -> ServiceInstance? {
         guard let place = keys.place(of: key) else { return nil }
         return placement.registered.first {
@@ -138,7 +143,8 @@ package actor Registrar {
 
     // MARK: - The lease
 
-    /// Finds out what stands under the lease from before a restart. Until that is known nothing is changed there.
+    /// Reads the instances attached to the lease from before a restart. No key is written until
+    /// this has succeeded.
     private func recall() async throws(KVClientError) -> [ServiceInstance] {
         let id = leaseID
         var instances: [ServiceInstance] = []
@@ -155,7 +161,7 @@ package actor Registrar {
             }
             instances.append(instance)
         }
-        // It may have been lost meanwhile.
+        // The lease may have expired meanwhile.
         guard id == leaseID else { return [] }
         placement.found(instances)
         hasRecalled = true
@@ -163,9 +169,10 @@ package actor Registrar {
         return instances.map(\.withoutOverride)
     }
 
-    /// Keeps lease and keys as they should be until the task is cancelled.
+    /// Renews the lease and keeps the keys up to date until the task is cancelled.
     ///
-    /// - Parameter recalled: hears which instances this agent had registered before it was restarted.
+    /// - Parameter recalled: receives the instances that this agent had registered before its
+    ///   restart.
     package func run(recalled: @escaping @Sendable ([ServiceInstance]) async -> Void) async {
         let session = LeaseSession(client, ttlSeconds: ttlSeconds) { state in
             Task { await self.took(state) }
@@ -209,7 +216,7 @@ package actor Registrar {
         }
     }
 
-    /// A lease is there: the one from before, or a new one that has no keys yet.
+    /// Starts using a lease: either the resumed one, or a new one without keys.
     private func begin(_ lease: Int64) {
         if lease != leaseID, lease != memory.read() { placement.lostAll() }
         leaseID = lease
@@ -221,12 +228,12 @@ package actor Registrar {
         switch state {
         case .active: succeed()
         case .unsure(_, let error), .reestablishing(let error): fail(error)
-        case .lost: log.warning("the lease was lost; everything is registered anew")
+        case .lost: log.warning("the lease expired or was revoked; registering all instances again")
         case .idle, .ended: break
         }
     }
 
-    /// Ends the lease: all instances are gone at once.
+    /// Revokes the lease, which deregisters all instances at once.
     package func leave() async throws(KVClientError) {
         // The agent may stop before it has resumed the lease of its previous run.
         guard let lease = leaseID != 0 ? leaseID : memory.read() else { return }
@@ -243,14 +250,14 @@ package actor Registrar {
         if case .waiting = condition {
         } else {
             log.warning(
-                "the store can't be changed; it is tried again", metadata: ["cause": "\(error)"])
+                "cannot write to the store; retrying", metadata: ["cause": "\(error)"])
         }
         condition = next
         endRound()
     }
 
     private func succeed() {
-        if case .waiting = condition { log.notice("the store takes changes again") }
+        if case .waiting = condition { log.notice("the store accepts writes again") }
         condition = .active
     }
 
@@ -285,7 +292,7 @@ package actor Registrar {
                     }
                     if let step = placement.next { try await attempt(step) }
                 } catch {
-                    // The session notices that by itself, and begins anew.
+                    // The lease has expired. The session detects that too, and grants a new one.
                     if case .refused(.notFound) = error.kind { break }
                     fail(error)
                     try? await Task.sleep(for: Self.retryPause)
@@ -333,7 +340,8 @@ package actor Registrar {
         }
     }
 
-    /// Puts an instance where it belongs; false if somebody was faster, so that it has to be looked at again.
+    /// Writes an instance under the key for its status; returns false if a concurrent write or an
+    /// ID conflict requires planning the step again.
     private func put(_ instance: ServiceInstance) async throws(KVClientError) -> Bool {
         let id = storedID(instance)
         let place = keys.key(
@@ -362,7 +370,7 @@ package actor Registrar {
         return try await client.txn(request).succeeded
     }
 
-    /// Whether a key is this agent's, also from before a restart.
+    /// Whether a key belongs to this agent, including keys from before a restart.
     private func isOurs(_ pair: Etcd.KeyValue, _ instance: ServiceInstance) -> Bool {
         if pair.lease == leaseID { return true }
         guard let place = keys.place(of: pair.keyText),
@@ -376,13 +384,13 @@ package actor Registrar {
         changedIDs["\(instance.service)/\(instance.id)"] = id
         updateWanted()
         log.warning(
-            "another machine has an instance of this name; ours gets another id",
+            "another node has an instance with this ID; registering under a different ID",
             metadata: ["key": "\(stranger.keyText)", "id": "\(id)"])
     }
 }
 
 extension KVClientError {
-    /// Whether the store refused what was written, so that other writes may still succeed: because
+    /// Whether the store rejected this particular write, so that others may still succeed: because
     /// of a validation rule, a missing permission, the request's size or the quota.
     fileprivate var isRejectionOfRecord: Bool {
         let general: [EtcdError] = [

@@ -1,9 +1,10 @@
 import NIOCore
 
-/// Asks the budget about each connection that a listener accepts.
+/// Checks each connection that a listener accepts against the `ClientBudget`.
 ///
 /// A connection beyond the ceiling still needs a descriptor until it has its response. The gate
-/// bounds those in number and in time; further ones wait in the kernel's backlog, where they cost none.
+/// bounds those in number and in time; further ones wait in the kernel's backlog, where they cost
+/// none.
 final class AcceptGate: ChannelDuplexHandler {
     typealias InboundIn = any Channel
     typealias OutboundIn = NIOAny

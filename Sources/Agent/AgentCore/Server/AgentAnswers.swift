@@ -4,7 +4,7 @@ import NIOCore
 import NIOHTTP1
 import TextDecoding
 
-/// What the agent says over HTTP.
+/// The agent's HTTP routes.
 struct AgentAnswers: Sendable {
     typealias Answer = HTTPAnswer
 
@@ -18,7 +18,7 @@ struct AgentAnswers: Sendable {
         let (path, query) = Self.split(request.head.uri)
         if Self.isReport(path) {
             guard request.head.method == .PUT else {
-                return .refusal(.methodNotAllowed, "reports of checks are sent with PUT")
+                return .refusal(.methodNotAllowed, "a TTL check update must use PUT")
             }
             return await report(String(path.dropFirst(Self.reportPath.count)), query, request.body)
         }
@@ -30,7 +30,7 @@ struct AgentAnswers: Sendable {
                     .notImplemented)
         }
         guard request.head.method == .GET || request.head.method == .HEAD else {
-            return .refusal(.methodNotAllowed, "\(path) is read with GET")
+            return .refusal(.methodNotAllowed, "\(path) supports only GET and HEAD")
         }
         switch path {
         case "/status":
@@ -54,13 +54,14 @@ struct AgentAnswers: Sendable {
             }
             return .refusal(
                 .notFound,
-                "there is /health, /metrics, /prometheus, /prometheus/NAME, /services, /services/NAME, /status"
+                "unknown path; use /health, /metrics, /prometheus, /prometheus/NAME, /services, /services/NAME or /status"
             )
         }
     }
 
-    /// Answers the only request of a connection beyond the clients' ceiling. A refused report would
-    /// fail a healthy service's TTL check, and a refused probe would get the agent restarted.
+    /// Responds to the only request of a connection beyond the connection limit. A rejected update
+    /// would fail a healthy service's TTL check, and a rejected probe would get the agent
+    /// restarted.
     func answerOverflow(_ request: NIOHTTPServerRequestFull) async -> Answer {
         let path: String = Self.split(request.head.uri).path
         if Self.isReport(path) || Self.monitoringPaths.contains(path) {
@@ -115,7 +116,7 @@ struct AgentAnswers: Sendable {
         let instances = known.directory.instances(matching: name)
         guard !instances.isEmpty else {
             guard known.isComplete else { return Self.unknown(known) }
-            return .refusal(.notFound, "there is no instance of \(name)")
+            return .refusal(.notFound, "the service \(name) has no instances")
         }
         return Answer(.array(instances.map(Self.json)))
     }
@@ -137,7 +138,8 @@ struct AgentAnswers: Sendable {
             ] + (instance.zone.isEmpty ? [] : [("zone", .string(instance.zone))]))
     }
 
-    /// What Prometheus' `http_sd_configs` read. Sick instances are scraped as well: that is when it matters.
+    /// The targets for Prometheus' `http_sd_configs`. Unhealthy instances are included, because
+    /// their metrics matter most.
     private func targets(of name: String?) async -> Answer {
         var groups: [JSON] = []
         let known = await agent.instances.known
@@ -148,7 +150,7 @@ struct AgentAnswers: Sendable {
                 "__meta_martlet_service": instance.service, "__meta_martlet_id": instance.id,
                 "__meta_martlet_node": instance.node,
                 "__meta_martlet_status": instance.status.rawValue,
-                // With commas at both ends, so that a pattern finds a whole tag.
+                // Commas at both ends let a pattern match a whole tag.
                 "__meta_martlet_tags": instance.tags.isEmpty
                     ? "" : ",\(instance.tags.joined(separator: ",")),",
             ]
@@ -166,13 +168,14 @@ struct AgentAnswers: Sendable {
         return Answer(.array(groups))
     }
 
-    // MARK: - Reports
+    // MARK: - TTL check updates
 
-    /// `pass/ID`, `warn/ID` and `fail/ID` with a `note`, and `update/ID` with both in the body: Consul's calls.
+    /// Handles Consul's routes: `pass/ID`, `warn/ID` and `fail/ID` with a `note` parameter, and
+    /// `update/ID` with the status and output in the body.
     private func report(_ rest: String, _ query: String, _ body: ByteBuffer?) async -> Answer {
         let slash = rest.firstIndex(of: "/") ?? rest.endIndex
         guard let id = Self.part(of: String(rest[slash...]), behind: "/") else {
-            return .refusal(.badRequest, "the check's id is missing at the end")
+            return .refusal(.badRequest, "the path must end with the check ID")
         }
         let result: CheckResult
         switch rest[..<slash] {
@@ -189,12 +192,12 @@ struct AgentAnswers: Sendable {
         switch await agent.report(result, check: id) {
         case .accepted: return Answer(.object([]))
         case .unknown:
-            return .refusal(.notFound, "no check with the id \(id) waits for reports (ttl)")
+            return .refusal(.notFound, "no TTL check has the ID \(id)")
         case .ambiguous(let ids):
             return .refusal(
                 .conflict,
                 "\(id) matches several TTL checks (\(ids.joined(separator: ", "))); report to one "
-                    + "of them, or give each check a unique id")
+                    + "of them, or give each check a unique ID")
         }
     }
 
@@ -205,7 +208,7 @@ struct AgentAnswers: Sendable {
     }
 
     private static func update(_ body: [UInt8]) throws(FileFault) -> CheckResult {
-        var report = try FileObject(try FileNode.read(body), "a report")
+        var report = try FileObject(try FileNode.read(body), "a check update")
         let text = try report.text("Status")
         guard let status = text.flatMap(ServiceInstance.Status.init), status != .maintenance else {
             throw FileFault(

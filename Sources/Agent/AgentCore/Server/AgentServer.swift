@@ -4,12 +4,13 @@ import NIOHTTP1
 import NIOPosix
 import SocketTransport
 
-/// Answers over HTTP, to programs on this machine.
+/// The agent's HTTP server.
 package struct AgentServer: Sendable {
     private typealias Connection = NIOAsyncChannel<NIOHTTPServerRequestFull, HTTPServerResponsePart>
 
     private static let maxBodyBytes = 64 << 10
-    /// Above the limits of the Consul routes, so that those can name theirs in the response.
+    /// Above the limits of the Consul routes, so that those can report their own limit in the
+    /// response.
     private static let maxConsulBodyBytes: Int = 1 << 20
     /// How long a connection may go without a complete request or a response.
     private static let idleLimit = TimeAmount.seconds(60)
@@ -18,7 +19,7 @@ package struct AgentServer: Sendable {
     private let answers: AgentAnswers
     private let clients: ClientBudget
 
-    /// Takes the port; who asks is answered once `run` is called.
+    /// Binds the port. Requests are served once `run` is called.
     package static func open(
         host: String, port: Int, _ agent: Agent, on eventLoops: any EventLoopGroup
     ) async throws -> AgentServer {
@@ -43,10 +44,10 @@ package struct AgentServer: Sendable {
             listener: listener, answers: AgentAnswers(agent: agent), clients: clients)
     }
 
-    /// The port that was taken.
+    /// The bound port.
     package var port: Int? { listener.channel.localAddress?.port }
 
-    /// Answers until the task is cancelled.
+    /// Serves requests until the task is cancelled.
     package func run() async {
         try? await listener.executeThenClose { connections in
             try await withThrowingDiscardingTaskGroup { group in
@@ -57,7 +58,7 @@ package struct AgentServer: Sendable {
         }
     }
 
-    /// Ends a blocking query whose client has hung up.
+    /// Serves a connection, and cancels a blocking query if the client disconnects.
     private func serve(_ connection: Connection) async {
         let responding = Task { await respond(on: connection) }
         connection.channel.closeFuture.whenComplete { _ in responding.cancel() }
@@ -68,7 +69,7 @@ package struct AgentServer: Sendable {
         }
     }
 
-    /// One request after the other. Whatever breaks a connection concerns its client alone.
+    /// Responds to requests in order. An error affects only this connection.
     private func respond(on connection: Connection) async {
         let isAdmitted: Bool = clients.isAdmitted(connection.channel)
         try? await connection.executeThenClose { requests, out in

@@ -2,7 +2,7 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// Admits the connections of all listeners while their share of the open files lasts.
+/// Admits the connections of all listeners up to their share of the open-file limit.
 ///
 /// Without it, waiting clients take the last descriptor, a check cannot open its socket, and a
 /// healthy service is taken out of service.
@@ -31,7 +31,7 @@ package final class ClientBudget: Sendable {
 
     var shares: DescriptorShares { state.withLock { $0.shares } }
 
-    /// Whether there is room for a new connection, which then counts until it closes.
+    /// Admits a new connection if enough descriptors are left. It is counted until it closes.
     func admit(_ channel: any Channel, descriptors: Int) -> Bool {
         let id: ObjectIdentifier = ObjectIdentifier(channel)
         let hasRoom: Bool = state.withLock { state in
@@ -60,7 +60,7 @@ package final class ClientBudget: Sendable {
         state.withLock { $0.admitted[ObjectIdentifier(channel)] != nil }
     }
 
-    /// Sets aside what these checks need, and closes the newest connections if they hold it.
+    /// Reserves descriptors for these checks, closing the newest connections if necessary.
     func reserve(for checks: [CheckDefinition]) {
         let needed: Int = checks.reduce(0) { $0 + DescriptorShares.descriptors(for: $1.probe) }
         let evicted: [any Channel] = state.withLock { state in
@@ -77,7 +77,7 @@ package final class ClientBudget: Sendable {
         }
         guard !evicted.isEmpty else { return }
         log.warning(
-            "closed client connections to make room for health checks",
+            "closed client connections to free file descriptors for health checks",
             metadata: ["count": "\(evicted.count)", "remedy": "\(shares.remedy)"])
         for channel in evicted { channel.close(promise: nil) }
     }

@@ -1,6 +1,7 @@
 /// How the agent divides its limit of open files between its own work and its clients.
 package struct DescriptorShares: Equatable, Sendable {
-    /// For the store connection, templates, state files and the connections beyond the ceiling.
+    /// The minimum reserve for the store connection, templates, state files and connections beyond
+    /// the ceiling.
     private static let minWorkingReserve: Int = 48
     /// A probe may try IPv4 and IPv6 at once.
     private static let perProbe: Int = 2
@@ -9,9 +10,9 @@ package struct DescriptorShares: Equatable, Sendable {
 
     /// The limit of open files.
     let limit: Int
-    /// What the process holds before it starts to work. Event loops make it grow with the cores.
+    /// The descriptors that are open at startup. Event loops make their number grow with the cores.
     let openAtStart: Int
-    /// What the health checks need if all run at once.
+    /// The descriptors that the health checks need if all run at once.
     var forChecks: Int = 0
 
     /// The shares of an agent without checks.
@@ -20,16 +21,17 @@ package struct DescriptorShares: Equatable, Sendable {
         self.openAtStart = openAtStart
     }
 
-    /// What admitted connections may hold together.
+    /// The descriptors that admitted connections may hold in total.
     var forClients: Int {
         let working: Int = max(Self.minWorkingReserve, limit / 4)
         return max(0, limit - openAtStart - working - forChecks)
     }
 
-    /// How many HTTP connections beyond the ceiling are handled at once, out of the working reserve.
+    /// How many HTTP connections beyond the ceiling are handled at once, out of the working
+    /// reserve.
     var overflowSlots: Int { min(max(limit / 16, 4), 256) }
 
-    /// The most that one run of a check holds.
+    /// The maximum number of descriptors that one run of a check holds.
     static func descriptors(for probe: CheckDefinition.Probe) -> Int {
         switch probe {
         case .http, .tcp, .grpc, .udp, .h2ping: perProbe
@@ -38,7 +40,7 @@ package struct DescriptorShares: Equatable, Sendable {
         }
     }
 
-    /// What a refused client and the operator are told.
+    /// The advice for a rejected client and for the operator's log.
     var remedy: String {
         """
         clients may use \(forClients) of kvagent's \(limit) open files, and the rest is reserved for \

@@ -19,7 +19,7 @@ extension HTTPAnswer {
         self.init(status: status, type: "text/plain; charset=utf-8", body: ByteBuffer(string: text))
     }
 
-    /// An error, with what to do.
+    /// An error response with a JSON body.
     static func refusal(_ status: HTTPResponseStatus, _ text: String) -> HTTPAnswer {
         HTTPAnswer(.object([("error", .string(text))]), status)
     }

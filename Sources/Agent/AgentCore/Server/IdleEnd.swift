@@ -1,7 +1,7 @@
 import NIOCore
 
-/// Closes a connection that is idle, or late with its first request, unless its client is waiting for
-/// a response.
+/// Closes a connection that is idle, or late with its first request, unless its client is waiting
+/// for a response.
 ///
 /// It belongs after the decoder and an `IdleStateHandler`, in that order, so that only complete
 /// requests count as activity.
@@ -9,7 +9,7 @@ final class IdleEnd: ChannelDuplexHandler {
     typealias InboundIn = NIOAny
     typealias OutboundIn = NIOAny
 
-    /// From the accept to the end of the first request.
+    /// The time allowed from accepting a connection to the end of its first request.
     private static let usualFirstRequestLimit: TimeAmount = .seconds(20)
 
     private let firstRequestLimit: TimeAmount

@@ -3,7 +3,7 @@ import Settings
 
 extension CheckDefinition {
     private static let usualScriptTimeout = Duration.seconds(30)
-    /// A check that is tried more often does more harm than good.
+    /// More frequent checks would only add load to the service.
     private static let shortestInterval = Duration.seconds(1)
     private static let shortestRemoval = Duration.seconds(60)
     private static let mostInARow = 1_000
@@ -13,7 +13,7 @@ extension CheckDefinition {
         "disable_redirects", "tcp_use_tls", "grpc_use_tls", "h2ping_use_tls",
     ]
 
-    /// Reads a check of a service, its `number`th.
+    /// Decodes the `number`th check of a service.
     ///
     /// - Parameter defaultID: nil for a top-level check, which Consul identifies by its name.
     init(
@@ -41,7 +41,7 @@ extension CheckDefinition {
         if let text = try object.nonEmptyText("status") {
             guard let status = ServiceInstance.Status(rawValue: text), status != .maintenance else {
                 throw FileFault(
-                    line: object.line, cause: "there is no status \(text)",
+                    line: object.line, cause: "unknown status \(text)",
                     remedy: "use passing, warning or critical")
             }
             initialStatus = status
@@ -77,12 +77,12 @@ extension CheckDefinition {
             throw FileFault(
                 line: object.line,
                 cause: "failures_before_warning is larger than failures_before_critical",
-                remedy: "a warning comes first; make it smaller")
+                remedy: "set it to at most failures_before_critical")
         }
         return rows
     }
 
-    // MARK: - What is tried
+    // MARK: - Probes
 
     private static func aliasedService(_ object: inout FileObject) throws(FileFault) -> String? {
         guard try object.nonEmptyText("alias_node") == nil else {
@@ -138,13 +138,13 @@ extension CheckDefinition {
         }
         guard let probe = probes.first else {
             throw FileFault(
-                line: object.line, cause: "the check says nothing that could be tried",
+                line: object.line, cause: "the check has no type",
                 remedy: "add http, tcp, udp, grpc, h2ping, args or ttl")
         }
         guard probes.count == 1 else {
             throw FileFault(
-                line: object.line, cause: "the check is \(probes[0].1) and \(probes[1].1) at once",
-                remedy: "make it two checks")
+                line: object.line, cause: "the check is both \(probes[0].1) and \(probes[1].1)",
+                remedy: "split it into two checks")
         }
         return probe
     }
@@ -156,7 +156,7 @@ extension CheckDefinition {
         var commands: [[String]] = []
         for name in ["args", "script_args", "script", "command"] {
             guard let words = try object.texts(name), !words.joined().isEmpty else { continue }
-            // One text is a line for the shell, as people type it; a list is a program with its arguments.
+            // A single string is a shell command; a list is a program with its arguments.
             let isLine = words.count == 1 && !name.hasSuffix("args")
             let command = isLine ? [shell ?? "/bin/sh", "-c", words[0]] : words
             guard let container else {
@@ -212,13 +212,13 @@ extension CheckDefinition {
             let port = address.port, port > 0
         else {
             throw FileFault(
-                line: object.line, cause: "\(name) is \(quoted(text))",
+                line: object.line, cause: "\(name) has the invalid address \(quoted(text))",
                 remedy: "write it as HOST:PORT")
         }
         return (address.host, port)
     }
 
-    /// An invalid address for a message, without what could be a password.
+    /// Quotes an invalid address for a message, redacting a possible password.
     private static func quoted(_ address: String) -> String {
         "\"\(address.lastIndex(of: "@").map { "<redacted>" + address[$0...] } ?? address)\""
     }

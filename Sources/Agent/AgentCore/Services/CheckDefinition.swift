@@ -1,48 +1,47 @@
 import KVDiscovery
 
-/// How it is proved that a service is well.
+/// The definition of a health check.
 package struct CheckDefinition: Hashable, Sendable {
-    /// A request over HTTP.
+    /// The request of an HTTP check.
     package struct Request: Hashable, Sendable {
-        /// `http://` or `https://`.
+        /// An `http://` or `https://` URL.
         package var url: String
-        /// `GET` unless something else is asked for.
         package var method = "GET"
-        /// Fields of the header, in order.
+        /// The header fields, in order.
         package var header: [Field] = []
-        /// What is sent.
         package var body = ""
-        /// Whether the answer behind a redirection counts.
+        /// Whether the check follows redirects and uses the final response.
         package var followsRedirects = true
 
-        /// A field of the header.
+        /// An HTTP header field.
         package struct Field: Hashable, Sendable {
-            /// Its name.
             package var name: String
-            /// Its value.
             package var value: String
         }
     }
 
-    /// How TLS is spoken to the service.
+    /// The TLS settings of a check.
     package struct Security: Hashable, Sendable {
-        /// Whether any certificate will do.
+        /// Whether any certificate is accepted.
         package var skipsVerification = false
-        /// The name that the certificate has to hold; nil for the host's.
+        /// The name to verify the certificate against; nil for the host name.
         package var serverName: String?
     }
 
-    /// What is tried.
+    /// The type of a check, with its target.
     package enum Probe: Hashable, Sendable {
         /// 2xx is passing, 429 a warning, anything else critical.
         case http(Request, Security)
-        /// Passing if the port takes a connection, and with `Security` speaks TLS.
+        /// Passing if the port accepts a connection and, with `Security`, completes a TLS
+        /// handshake.
         case tcp(host: String, port: Int, Security?)
-        /// gRPC's own health service, asked about a service of the server's, or about all with "".
+        /// Queries the standard gRPC health service about one service, or about the whole server
+        /// with "".
         case grpc(host: String, port: Int, service: String, Security?)
         /// Exit code 0 is passing, 1 a warning, anything else critical.
         case command([String])
-        /// The service tells by itself; silence for this long is critical.
+        /// A TTL check: the service reports its own status, and is critical without an update for
+        /// this long.
         case report(within: Duration)
         /// Passing unless a datagram causes an error.
         case udp(host: String, port: Int)
@@ -66,28 +65,27 @@ package struct CheckDefinition: Hashable, Sendable {
         }
     }
 
-    /// What tells it from all other checks on this machine.
+    /// The check ID, which identifies the check on this node.
     package var id: String
-    /// The id that released versions gave it. Services without an `id` share theirs, but within a
-    /// service it does not change when a check is appended.
+    /// The ID that released versions gave the check. Services without an `id` share theirs, but
+    /// within a service it does not change when a check is appended.
     package var legacyID: String { legacyDefaultID ?? id }
-    /// Nil if the id is explicit.
+    /// Nil if the ID is explicit.
     var legacyDefaultID: String?
-    /// What people call it.
+    /// The display name.
     package var name: String
-    /// What is tried.
     package var probe: Probe
     /// A description for operators.
     package var notes = ""
-    /// The time from one try to the next.
+    /// The time between runs.
     package var interval = Duration.seconds(10)
-    /// How long a try may take.
+    /// The timeout of one run.
     package var timeout = Duration.seconds(10)
-    /// What counts until the first result.
+    /// The status before the first result.
     package var initialStatus = ServiceInstance.Status.critical
-    /// Results in a row that it takes until a change counts.
+    /// The consecutive results that are needed to change the status.
     package var rows = Rows()
-    /// For how long the service may be critical until it is taken out of the store; nil for ever.
+    /// How long the service may be critical before it is deregistered; nil for no limit.
     package var removalAfter: Duration?
     /// The ID of the local service whose checks replace this one.
     var aliasedService: String?
@@ -96,16 +94,17 @@ package struct CheckDefinition: Hashable, Sendable {
     /// Settings that were adjusted; logged when the check starts.
     package var warnings: [String] = []
 
-    /// Results in a row that it takes until a change counts. The first result of all always does.
+    /// The numbers of consecutive results that are needed to change the status. The very first
+    /// result always takes effect.
     package struct Rows: Hashable, Sendable {
-        /// Until it is well again.
+        /// Successes before the check is passing.
         package var successes = 1
-        /// Until it has a warning.
+        /// Failures before the check is in the warning state.
         package var failuresBeforeWarning = 1
-        /// Until it is critical.
+        /// Failures before the check is critical.
         package var failuresBeforeCritical = 1
 
-        /// Every result counts at once.
+        /// Creates thresholds with which every result takes effect immediately.
         package init() {}
     }
 
@@ -114,7 +113,7 @@ package struct CheckDefinition: Hashable, Sendable {
         "service:\(service)" + (number == 1 ? "" : ":\(number)")
     }
 
-    /// A check with usual settings.
+    /// Creates a check with default settings.
     package init(id: String, name: String, probe: Probe) {
         self.id = id
         self.name = name

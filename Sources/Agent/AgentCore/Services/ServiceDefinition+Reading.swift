@@ -2,13 +2,15 @@ import KVDiscovery
 import Settings
 
 extension ServiceDefinition {
-    /// Each check is a task of its own, and a program or connection while it runs.
+    /// The limit per service, because each check needs a task, and a process or connection while it
+    /// runs.
     static let maxChecks: Int = 20
     /// Consul's settings that have no effect here.
     private static let ignored: [String] = [
         "token", "namespace", "partition", "locality", "socket_path",
     ]
-    /// Consul's service mesh settings. Ignoring them would give less than was asked for.
+    /// Consul's service mesh settings. They are rejected, because ignoring them would silently drop
+    /// requested behaviour.
     private static let refused: [String] = ["kind", "proxy", "connect"]
 
     /// Reads a service in Consul's format, from a file or from a registration request.
@@ -20,8 +22,8 @@ extension ServiceDefinition {
         }
         if let fault = InstanceKeys.fault(inName: name) {
             throw FileFault(
-                line: object.line, cause: "\"\(name)\" can't be a service's name: \(fault)",
-                remedy: "choose another one")
+                line: object.line, cause: "invalid service name \"\(name)\": \(fault)",
+                remedy: "choose another name")
         }
         let id = try object.text("id").flatMap { $0.isEmpty ? nil : $0 }
         self.init(name: name, id: id.map(Self.storedID) ?? defaultID)
@@ -51,7 +53,7 @@ extension ServiceDefinition {
             guard let node = object.take(name), !node.isBlank, node.value != .text("typical")
             else { continue }
             throw FileFault(
-                line: node.line, cause: "\(name) belongs to a service mesh, which there is none of",
+                line: node.line, cause: "\(name) is a service mesh setting, which is not supported",
                 remedy: "remove it")
         }
         try object.finish()
@@ -62,7 +64,7 @@ extension ServiceDefinition {
         guard nodes.count <= Self.maxChecks else {
             throw FileFault(
                 line: object.line, cause: "\(name) has \(nodes.count) checks",
-                remedy: "a service may have \(Self.maxChecks)")
+                remedy: "use at most \(Self.maxChecks) per service")
         }
         for (number, node) in zip(1..., nodes) {
             var check = try FileObject(node, "a check")

@@ -1,32 +1,32 @@
 import KVDiscovery
 
-/// A service that runs on this machine, as its file describes it.
+/// The definition of a service instance on this node.
 package struct ServiceDefinition: Described {
     package typealias Fragment = TopLevelCheck
 
     /// The service's name.
     package var name: String
-    /// What tells this instance from the service's others.
+    /// The instance ID, which is unique within the service.
     package var id: String
-    /// Nil for this machine's address.
+    /// The advertised address; nil for the node's address.
     package var address: String?
-    /// 0 if it has none.
+    /// The advertised port; 0 for none.
     package var port = 0
-    /// Nil for this machine's zone.
+    /// The instance's zone; nil for the node's zone.
     package var zone: String?
-    /// Words to choose by.
+    /// Tags for filtering.
     package var tags: [String] = []
-    /// What its owner says of it.
+    /// Key-value metadata.
     package var metadata: [String: String] = [:]
-    /// How much of the load it takes while it passes its checks.
+    /// The load-balancing weight while the instance is passing.
     package var weight = 1
-    /// The same while it has a warning.
+    /// The load-balancing weight while the instance is in the warning state.
     package var warningWeight = 1
-    /// Taken out of service by hand.
+    /// Whether maintenance mode takes the instance out of service.
     package var isInMaintenance = false
     /// Maintenance modes that were enabled through the Consul API, as the checks that report them.
     package var maintenanceChecks: [ServiceInstance.Check] = []
-    /// What proves that it is well; without any it always is.
+    /// The health checks. An instance without checks is always healthy.
     package var checks: [CheckDefinition] = []
     /// The ID that Consul's clients see; empty means `id`.
     package var localID = ""
@@ -42,36 +42,32 @@ package struct ServiceDefinition: Described {
         self.port = port
     }
 
-    /// A service's name and its instance's id: what tells one instance from all others.
+    /// The service name and instance ID, which together identify an instance.
     package struct Place: Hashable, Comparable, Sendable {
-        /// The service's name.
         package let service: String
-        /// The instance's id.
         package let id: String
 
-        /// A place.
         package init(service: String, id: String) {
             self.service = service
             self.id = id
         }
 
-        /// By name, then by id.
+        /// Orders by service name, then by ID.
         package static func < (left: Place, right: Place) -> Bool {
             (left.service, left.id) < (right.service, right.id)
         }
     }
 
-    /// What tells this instance from all others.
     package var place: Place { Place(service: name, id: id) }
 
     package var identity: Place { place }
-    package var title: String { "\(name) with the id \(id)" }
+    package var title: String { "the instance \(id) of \(name)" }
 
-    /// What there is to be known of this machine.
+    /// The identity and location of this node.
     package struct Machine: Hashable, Sendable {
-        /// Its name.
+        /// The node name.
         package var node: String
-        /// Where others reach it.
+        /// The node's advertised address.
         package var address: String
         /// The datacenter name in HTTP, DNS and templates.
         package var datacenter = "dc1"
@@ -80,14 +76,13 @@ package struct ServiceDefinition: Described {
         /// Whether DNS and, by default, the proxies prefer instances in `zone`.
         package var prefersZone: Bool = false
 
-        /// A machine.
         package init(node: String, address: String) {
             self.node = node
             self.address = address
         }
     }
 
-    /// The instance that others find, while its checks say this.
+    /// The instance to register, given the state of its checks.
     package func instance(
         on machine: Machine, _ checks: [ServiceInstance.Check]
     ) -> ServiceInstance {

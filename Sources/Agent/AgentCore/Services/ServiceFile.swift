@@ -1,28 +1,28 @@
-/// A file that describes services, with the names of Consul's settings: `service`, `services`, `check`, `checks`.
-/// A file that is one service without that word around it will do as well.
+/// A file of service definitions in Consul's format, with `service`, `services`, `check` and
+/// `checks`. It can also hold a single service at the top level.
 package struct ServiceFile {
-    /// What the names of such files end with.
+    /// The supported file extensions.
     package static let endings = [".json", ".yaml", ".yml", ".hcl"]
     private static let sections: [String] = ["service", "services", "check", "checks"]
 
-    /// What it describes, before top-level checks are attached.
+    /// The definitions, before top-level checks are attached.
     private(set) var unresolvedContent = ReadFile<ServiceDefinition>()
     private let name: String
-    /// The id of services that have none in their file.
+    /// The ID of services that do not specify one.
     private let usualID: String
 
-    /// What it describes on its own.
+    /// The definitions, with only this file's top-level checks attached.
     package var content: ReadFile<ServiceDefinition> {
         var content = unresolvedContent
         ServiceDefinition.applyFragments(in: &content)
         return content
     }
 
-    /// Reads a file.
+    /// Parses a file.
     ///
     /// - Parameters:
-    ///   - name: tells the format.
-    ///   - node: this machine's name, which is the id of services that have none in their file.
+    ///   - name: determines the format.
+    ///   - node: the node name, which is the ID of services that do not specify one.
     package init(_ bytes: [UInt8], name: String = "", node: String) {
         self.name = name
         usualID = node
@@ -42,14 +42,14 @@ package struct ServiceFile {
     private mutating func read(_ root: FileNode) throws(FileFault) {
         guard case .object(let members) = root.value else {
             throw FileFault(
-                line: root.line, cause: "there is no service in this file",
+                line: root.line, cause: "the file defines no service",
                 remedy: "write `service:` and below it `name: NAME`")
         }
         for member in members where Self.sections.contains(member.name.lowercased()) {
             guard member.node.value == .empty else { continue }
             unresolvedContent.faults.append(
                 FileFault(
-                    line: member.node.line, cause: "there is nothing in \(member.name)",
+                    line: member.node.line, cause: "\(member.name) is empty",
                     remedy: "indent the lines that belong to it"))
         }
         // Consul's package installs a consul.hcl that holds only comments.
@@ -103,7 +103,7 @@ package struct ServiceFile {
     }
 
     private mutating func addCheck(_ node: FileNode) {
-        // Found first, so that a fault in the check affects only its own service.
+        // The ID is read first, so that an error in the check affects only its own service.
         let serviceID = node.mergedMembers?.lazy.compactMap { member -> String? in
             guard FileObject.plain(member.name) == "serviceid",
                 case .text(let id) = member.node.value, !id.isEmpty

@@ -53,7 +53,7 @@ extension ServiceDefinition {
             content.items[index].checks = Array(checks.prefix(maxChecks))
             guard checks.count > maxChecks else { continue }
             let cause = "\(services[index].title) has \(checks.count) checks"
-            let fault = FileFault(cause: cause, remedy: "a service may have \(maxChecks)")
+            let fault = FileFault(cause: cause, remedy: "use at most \(maxChecks) per service")
             content.faults.append(fault)
             content.items[index].checks.append(
                 CheckDefinition(

@@ -3,28 +3,28 @@ import Glibc
 import Synchronization
 import TemplateFunctions
 
-/// The addresses behind hosts' names, as the system finds them. That may take seconds, so nobody waits here: who asks
-/// first hears nothing yet, and of each change afterwards.
+/// A cache of host name lookups with the system resolver. A lookup can take seconds, so it runs in
+/// the background: the first query returns `notYet`, and a callback reports each change.
 final class HostAddresses: Sendable {
     private struct Entry {
-        /// Nil until the system has answered once.
+        /// Nil until the first lookup has finished.
         var addresses: [String]?
         var asked: ContinuousClock.Instant
         var isAsking = true
     }
 
-    /// How long an answer is believed.
+    /// How long a result is cached.
     private static let lifetime = Duration.seconds(30)
 
     private let entries = Mutex<[String: Entry]>([:])
     private let changed: @Sendable (_ host: String) -> Void
 
-    /// - Parameter changed: hears of a host whose addresses are different now.
+    /// - Parameter changed: called when a host's addresses have changed.
     init(changed: @escaping @Sendable (_ host: String) -> Void = { _ in }) {
         self.changed = changed
     }
 
-    /// What is known of a host; looks again if that is old.
+    /// Returns the cached addresses of a host, and starts a lookup if they are missing or stale.
     func addresses(of host: String) -> Answer<[String]> {
         let now = ContinuousClock.now
         let (known, asks) = entries.withLock { entries -> ([String]?, Bool) in
@@ -52,7 +52,7 @@ final class HostAddresses: Sendable {
         if isNews { changed(host) }
     }
 
-    /// None if nobody knows the host.
+    /// Resolves a host name; returns an empty list on failure.
     private static func ask(_ host: String) -> [String] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

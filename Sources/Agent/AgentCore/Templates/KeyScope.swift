@@ -3,7 +3,7 @@
 struct KeyScope {
     private static let slash = UInt8(ascii: "/")
 
-    /// Without slashes at either end. An empty path covers everything.
+    /// The visible paths, without slashes at either end. An empty path covers everything.
     private let paths: [[UInt8]]
 
     init(_ keys: [String]) {

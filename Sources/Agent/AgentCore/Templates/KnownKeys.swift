@@ -1,34 +1,35 @@
 import KVClient
 import TemplateFunctions
 
-/// The parts of the store that templates ask for, as they were last heard of. A value: a template sees one state
-/// while it renders.
+/// The cached key prefixes that templates read. It is a value type, so that a template sees one
+/// consistent state while it renders.
 struct KnownKeys: Sendable {
     private struct Range {
-        /// In their order, for prefixes.
+        /// The keys in sorted order, for prefix queries.
         var keys: [[UInt8]] = []
         var pairs: [[UInt8]: StoredPair] = [:]
     }
 
-    /// What is known, by the prefix that is followed.
+    /// The cached pairs, by watched prefix.
     private var ranges: [[UInt8]: Range] = [:]
 
     /// The prefixes that the agent has no permission to read.
     private var denied: Set<[UInt8]> = []
 
-    /// Whether the store has refused to return this key or prefix.
+    /// Whether the store has denied permission to read this key or prefix.
     func isDenied(_ key: [UInt8]) -> Bool { denied.contains { key.starts(with: $0) } }
 
     /// The prefixes that have been read.
     var prefixes: Set<[UInt8]> { Set(ranges.keys) }
 
-    /// The pair under a key, or that there is none; `notYet` if nobody has looked.
+    /// The pair under a key, or nil if it does not exist; `notYet` if no prefix that covers it has
+    /// been read.
     func pair(under key: [UInt8]) -> Answer<StoredPair?> {
         guard let range = range(covering: key) else { return .notYet }
         return .known(range.pairs[key])
     }
 
-    /// The pairs whose keys begin like this, in order.
+    /// The pairs under a key prefix, in order.
     func pairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> {
         guard let range = range(covering: prefix) else { return .notYet }
         let start = Self.place(of: prefix, in: range.keys)
@@ -40,7 +41,7 @@ struct KnownKeys: Sendable {
         ranges.first { key.starts(with: $0.key) }?.value
     }
 
-    /// Where a key stands or would stand.
+    /// The index of a key, or its insertion point.
     private static func place(of key: [UInt8], in keys: [[UInt8]]) -> Int {
         var (low, high) = (0, keys.count)
         while low < high {
@@ -54,9 +55,9 @@ struct KnownKeys: Sendable {
         return low
     }
 
-    // MARK: - News
+    // MARK: - Updates
 
-    /// Takes in what was heard of a prefix, and names the keys that are different now.
+    /// Applies an update of a prefix, and returns the keys that changed.
     mutating func take(_ notice: RangeNotice, of prefix: [UInt8]) -> Set<[UInt8]> {
         switch notice {
         case .state(let pairs, _):
@@ -99,7 +100,7 @@ struct KnownKeys: Sendable {
         ranges[prefix] = range
     }
 
-    /// Nobody asks for a prefix any more.
+    /// Drops a prefix that no template reads any longer.
     mutating func forget(_ prefix: [UInt8]) {
         ranges[prefix] = nil
         denied.remove(prefix)

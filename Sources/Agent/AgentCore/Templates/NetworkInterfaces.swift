@@ -2,7 +2,7 @@ import FoundationEssentials
 import Glibc
 import TemplateFunctions
 
-/// The addresses of this machine.
+/// The network interface addresses of this node.
 enum NetworkInterfaces {
     private static let flags: [(Int32, String)] = [
         (Int32(IFF_UP), "up"), (Int32(IFF_LOOPBACK), "loopback"),
@@ -39,7 +39,7 @@ enum NetworkInterfaces {
         let result = getnameinfo(
             address, socklen_t(size), &text, socklen_t(text.count), nil, 0, NI_NUMERICHOST)
         guard result == 0 else { return nil }
-        // `fe80::1%eth0`: the interface stands beside it already.
+        // Drop the zone of `fe80::1%eth0`, because the interface is a separate field.
         let bytes = text.prefix { $0 != 0 && $0 != CChar(UInt8(ascii: "%")) }
         return String(decoding: bytes.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
@@ -51,7 +51,8 @@ enum NetworkInterfaces {
         return bytes.reduce(0) { $0 + $1.nonzeroBitCount }
     }
 
-    /// `/proc/net/route` has the destination in its second column: zero for the rest of the world.
+    /// The second column of `/proc/net/route` is the destination, which is zero for a default
+    /// route.
     private static func interfacesWithDefaultRoute() -> Set<String> {
         guard let data = try? Data(contentsOf: URL(filePath: "/proc/net/route")) else { return [] }
         let lines = String(decoding: data, as: UTF8.self).split(separator: "\n").dropFirst()

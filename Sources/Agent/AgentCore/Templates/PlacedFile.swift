@@ -2,33 +2,34 @@ import FileAccess
 import FoundationEssentials
 import Glibc
 
-/// Puts a rendered file in place: staged beside the old one, checked, on disk, and only then under its name.
+/// Installs a rendered file: stages it next to the old one, syncs it, validates it and renames it.
 struct PlacedFile {
     let definition: TemplateDefinition
-    /// Filters the output of the check and the reload command.
+    /// Redacts the output of the check and the reload command.
     var redactor = ValueRedactor()
 
-    /// The destination after following links, so that a link stays one.
+    /// The destination after resolving symlinks, so that a symlink is not replaced.
     private var path: String {
         (try? FileDestination.regularFile(definition.destination)) ?? definition.destination
     }
 
     private var backupPath: String { definition.destination + ".bak" }
 
-    /// Hidden, so that a service which reads all files of its folder doesn't take it.
+    /// A hidden name, so that a service that loads every file in the directory ignores it.
     private var stagedPath: String {
         let path: String = path
         let slash = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
         return path[..<slash] + ".\(path[slash...]).kvagent"
     }
 
-    /// Stands for the staged file in a check.
+    /// The placeholder for the staged file in a check command.
     static let stagedMark = "{{.src}}"
 
-    /// Puts it in place unless its check turns it down.
+    /// Installs the contents unless the check command fails.
     ///
-    /// A check that names the staged file runs before. One that doesn't, such as `nginx -t`, looks at what is in
-    /// place: for it the file takes its place first, and the old one comes back if the check fails.
+    /// A check that names the staged file runs before the rename. Any other check, such as `nginx
+    /// -t`, reads the destination, so it runs after the rename, and a failure restores the old
+    /// file.
     func place(_ contents: [UInt8]) async -> ReloadGroup.Placing {
         do throws(FileFault) {
             let file: String = try Self.regularFile(definition.destination)
@@ -56,16 +57,16 @@ struct PlacedFile {
         }
     }
 
-    /// Why the check turns the file down; nil if it doesn't.
+    /// Runs the check command; returns its failure, or nil if it succeeds.
     private func refusal() async -> String? {
         guard let check = definition.check else { return nil }
         let words = check.words.map { $0.replacing(Self.stagedMark, with: stagedPath) }
         let outcome = await Command.run(words, timeout: check.timeout)
         return outcome.isSuccess
-            ? nil : "the check turned the new file down: \(redactor.describe(outcome))"
+            ? nil : "the check command rejected the new file: \(redactor.describe(outcome))"
     }
 
-    /// Puts back what was there before, without asking.
+    /// Restores earlier contents without running the check command.
     func restore(_ contents: [UInt8]) throws(FileFault) {
         let staged = try stage(contents)
         defer { staged.discard() }
@@ -85,7 +86,7 @@ struct PlacedFile {
             try FileManager.default.createDirectory(
                 atPath: String(path[..<slash]), withIntermediateDirectories: true)
         } catch {
-            throw FileFault(file: path, cause: "its folder can't be made: \(error)")
+            throw FileFault(file: path, cause: "cannot create the file's directory: \(error)")
         }
     }
 
@@ -140,58 +141,58 @@ struct PlacedFile {
     /// Writes into the destination itself, after giving it the staged file's owner and mode.
     private func overwrite(with contents: [UInt8]) throws(FileFault) {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw Self.fault("can't be written", path) }
+        guard descriptor >= 0 else { throw Self.fault("cannot be written", path) }
         defer { close(descriptor) }
         try applyAccess(to: path, like: stagedPath)
-        guard ftruncate(descriptor, 0) == 0 else { throw Self.fault("can't be written", path) }
+        guard ftruncate(descriptor, 0) == 0 else { throw Self.fault("cannot be written", path) }
         do { try FileBytes.write(contents, to: descriptor, name: path) } catch {
             throw Self.fault(error)
         }
-        guard fsync(descriptor) == 0 else { throw Self.fault("can't be written to disk", path) }
+        guard fsync(descriptor) == 0 else { throw Self.fault("cannot be synced to disk", path) }
     }
 
     private static func fault(_ error: FileError) -> FileFault {
         let action =
             switch error.operation {
             case .open, .read, .write: "written"
-            case .sync, .syncDirectory: "written to disk"
+            case .sync, .syncDirectory: "synced to disk"
             case .rename: "replaced"
             }
         return FileFault(
-            file: error.path, cause: "it can't be \(action): \(error.reason)",
+            file: error.path, cause: "the file cannot be \(action): \(error.reason)",
             remedy: error.operation == .rename && error.code == EBUSY
-                ? "it is mounted by itself; add in_place: true to its template" : "")
+                ? "it is a bind mount, so add in_place: true to its template" : "")
     }
 
     private static func fault(_ what: String, _ path: String) -> FileFault {
-        FileFault(file: path, cause: "it \(what): \(String(cString: strerror(errno)))")
+        FileFault(file: path, cause: "the file \(what): \(String(cString: strerror(errno)))")
     }
 
-    // MARK: - Who may read it
+    // MARK: - Ownership and mode
 
-    /// Gives a file the owner and mode that its template asks for, or else those that the old file has.
+    /// Sets the owner and mode from the template definition, or else from the old file.
     private func applyAccess(to target: String, like old: String) throws(FileFault) {
         var now = stat()
-        guard stat(target, &now) == 0 else { throw Self.fault("can't be looked at", target) }
+        guard stat(target, &now) == 0 else { throw Self.fault("cannot be inspected", target) }
         var model = stat()
         let hasModel = stat(old, &model) == 0
         let access = definition.access
         let user = try access.user.map(Self.user) ?? (hasModel ? model.st_uid : now.st_uid)
         let group = try access.group.map(Self.group) ?? (hasModel ? model.st_gid : now.st_gid)
         if user != now.st_uid || group != now.st_gid, chown(target, user, group) != 0 {
-            throw Self.fault("can't be given to its owner", target)
+            throw Self.fault("cannot be given its owner", target)
         }
         let mode = access.mode ?? (hasModel ? model.st_mode & 0o7777 : 0o644)
-        // A change of owner may have taken bits away.
+        // `chown` may have cleared the setuid and setgid bits.
         if mode != now.st_mode & 0o7777 || user != now.st_uid, chmod(target, mode) != 0 {
-            throw Self.fault("can't be given its mode", target)
+            throw Self.fault("cannot be given its mode", target)
         }
     }
 
     private static func user(_ name: String) throws(FileFault) -> uid_t {
         if let number = uid_t(name) { return number }
         guard let entry = getpwnam(name) else {
-            throw FileFault(cause: "there is no user \(name) on this machine")
+            throw FileFault(cause: "the user \(name) does not exist on this node")
         }
         return entry.pointee.pw_uid
     }
@@ -199,7 +200,7 @@ struct PlacedFile {
     private static func group(_ name: String) throws(FileFault) -> gid_t {
         if let number = gid_t(name) { return number }
         guard let entry = getgrnam(name) else {
-            throw FileFault(cause: "there is no group \(name) on this machine")
+            throw FileFault(cause: "the group \(name) does not exist on this node")
         }
         return entry.pointee.gr_gid
     }

@@ -3,15 +3,17 @@ import FoundationEssentials
 import Glibc
 import Logging
 
-/// Does what a `ReloadGroup` says: one publisher for each command, so that a slow one holds up no other.
+/// Executes the steps of a `ReloadGroup`. Each reload command has its own deployer, so that a slow
+/// command delays no other.
 actor Publisher {
     private let reload: TemplateDefinition.Action?
-    /// Stands there between the first new file and the command's success, for an agent that is stopped meanwhile.
+    /// A file that exists from the first installed file until the reload succeeds, so that an agent
+    /// that is restarted in between still runs the command.
     private let marker: String
     private let log: Logger
     private var group: ReloadGroup
     private var files: [String: PlacedFile] = [:]
-    /// For the contents placed last, and for those that a failed reload restores.
+    /// The redactors for the contents installed last, and for those that a failed reload restores.
     private var redactors: (placed: [String: ValueRedactor], proven: [String: ValueRedactor]) = (
         [:], [:]
     )
@@ -25,7 +27,7 @@ actor Publisher {
             hasCommand: reload != nil, needsReload: FileManager.default.fileExists(atPath: marker))
     }
 
-    /// A file was rendered.
+    /// Queues rendered contents for installation.
     func publish(
         _ contents: [UInt8], _ definition: TemplateDefinition,
         redactor: ValueRedactor = ValueRedactor()
@@ -35,7 +37,7 @@ actor Publisher {
         news.wake()
     }
 
-    /// Nobody renders a file any more.
+    /// Stops managing a file.
     func forget(_ path: String) {
         files[path] = nil
         redactors.placed[path] = nil
@@ -43,19 +45,19 @@ actor Publisher {
         group.forget(path)
     }
 
-    /// How a file is, and of which of its contents that is said.
+    /// A file's status, and the version of the contents that it refers to.
     func condition(of path: String) -> (ReloadGroup.Condition, version: Int) {
         (group.condition(of: path), group.version(of: path))
     }
 
-    /// Works until the task is cancelled.
+    /// Runs until the task is cancelled.
     func run() async {
         for await _ in news {
             while !Task.isCancelled, await takeStep() {}
         }
     }
 
-    /// False if there is nothing to do.
+    /// Executes the next step; returns false if there is none.
     private func takeStep() async -> Bool {
         switch group.next(at: .now) {
         case .place(let contents): await place(contents)
@@ -69,9 +71,9 @@ actor Publisher {
                 do throws(FileFault) {
                     try files[path]?.restore(old)
                     redactors.placed[path] = nil
-                    log.warning("the file from before is back", metadata: ["file": "\(path)"])
+                    log.warning("restored the previous file", metadata: ["file": "\(path)"])
                 } catch {
-                    log.error("the file from before can't come back: \(error)")
+                    log.error("cannot restore the previous file: \(error)")
                 }
             }
             group.restored(contents.keys)
@@ -96,24 +98,25 @@ actor Publisher {
             case .unchanged: redactors.proven[path] = file.redactor
             case .placed:
                 redactors.placed[path] = file.redactor
-                log.notice("a new file is in place", metadata: ["file": "\(path)"])
+                log.notice("installed a rendered file", metadata: ["file": "\(path)"])
             case .failed(let reason):
                 log.error(
-                    "the file stays as it is", metadata: ["file": "\(path)", "cause": "\(reason)"])
+                    "cannot install a rendered file",
+                    metadata: ["file": "\(path)", "cause": "\(reason)"])
             }
         }
         group.placed(contents, results, at: .now)
         if !group.isReloadDue { unlink(marker) }
     }
 
-    /// Nil if it succeeded.
+    /// Runs the reload command; returns its failure, or nil if it succeeds.
     private func runReload() async -> String? {
         guard let reload else { return nil }
         let outcome = await Command.run(
             reload.words, timeout: reload.timeout, environment: reload.environment)
         let command = reload.words.last ?? ""
         guard !outcome.isSuccess else {
-            log.notice("the command ran", metadata: ["command": "\(command)"])
+            log.notice("the reload command succeeded", metadata: ["command": "\(command)"])
             return nil
         }
         var redactor = ValueRedactor()
@@ -122,7 +125,7 @@ actor Publisher {
         }
         let cause = redactor.describe(outcome)
         log.error(
-            "the command failed",
+            "the reload command failed",
             metadata: ["command": "\(command)", "cause": "\(cause)"])
         return "\(command): \(cause)"
     }

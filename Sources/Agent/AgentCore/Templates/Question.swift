@@ -1,15 +1,16 @@
-/// What a template asked for when it was rendered last: it is rendered again when one of the answers changes.
+/// Data that a template read in its last rendering. The template is rendered again when that data
+/// changes.
 enum Question: Hashable, Sendable {
     case key([UInt8])
     case prefix([UInt8])
     case service(String)
-    /// The names of all services, or all machines.
+    /// The list of all services or of all nodes.
     case allServices
     case file(String)
     /// The addresses of a host.
     case host(String)
 
-    /// Whether a change of these keys may change the answer.
+    /// Whether a change of these keys may affect the data.
     func isAbout(_ keys: Set<[UInt8]>) -> Bool {
         switch self {
         case .key(let key): keys.contains(key)
@@ -18,7 +19,7 @@ enum Question: Hashable, Sendable {
         }
     }
 
-    /// Whether a change of these services may change the answer.
+    /// Whether a change of these services may affect the data.
     func isAbout(_ services: Set<String>) -> Bool {
         switch self {
         case .service(let name): services.contains { $0.lowercased() == name.lowercased() }
@@ -27,17 +28,17 @@ enum Question: Hashable, Sendable {
         }
     }
 
-    /// The part of the store that has to be followed for the answer; nil if it isn't about keys.
+    /// The key prefix to watch; nil if the dependency is not on keys.
     ///
-    /// For a key it is its folder: templates that ask for one ask for its neighbours as well, and all of them
-    /// cost one watch.
+    /// For a single key it is the parent prefix: templates that read one key usually read its
+    /// siblings too, and all of them then share one watch.
     var prefix: [UInt8]? {
         switch self {
         case .prefix(let prefix): return prefix
         case .key(let key):
             let slash = UInt8(ascii: "/")
             let folder = key.lastIndex(of: slash).map { key[...$0] } ?? []
-            // The folder of everything would be the whole store.
+            // The parent of a top-level key would be the whole store.
             return folder.contains { $0 != slash } ? Array(folder) : key
         case .service, .allServices, .file, .host: return nil
         }

@@ -1,57 +1,57 @@
-/// Files that the same command makes a service use, and what has to happen next so that files and service are in
-/// step. A value without I/O: `Publisher` does what `next` says and tells how it went.
+/// The state machine for the files that share a reload command. It does no I/O: `Publisher`
+/// executes the step that `next` returns and reports the result.
 ///
-/// 1. What was rendered is placed, each file after its own check.
-/// 2. The command runs once for all of them.
-/// 3. If it fails, the files from before come back and it runs for those, so that the service can start again at
-///    any time. After a pause the new ones are tried again.
+/// 1. Rendered files are installed, each subject to its own check command.
+/// 2. The reload command runs once for all of them.
+/// 3. If it fails, the previous files are restored and it runs again, so that the service can
+///    always be restarted. The new files are retried after a backoff.
 struct ReloadGroup {
-    /// What has to happen next.
+    /// The next action.
     enum Step: Equatable {
-        /// Put these files in place.
+        /// Install these files.
         case place([String: [UInt8]])
-        /// Run the command.
+        /// Run the reload command.
         case reload
-        /// Put these files back.
+        /// Restore these files.
         case restore([String: [UInt8]])
-        /// Nothing, until something is rendered or this time has come.
+        /// Wait until a file is rendered or this time is reached.
         case rest(until: ContinuousClock.Instant?)
     }
 
-    /// How placing a file went.
+    /// The result of installing a file.
     enum Placing: Equatable {
-        /// It was there already, just as it should be.
+        /// The file already had these contents.
         case unchanged
-        /// It is in place; with what was there before.
+        /// The file was installed; `before` is its previous contents.
         case placed(before: [UInt8]?)
         case failed(String)
     }
 
-    /// What is to be seen of a file.
+    /// The status of a file.
     enum Condition: Equatable {
-        /// Nothing was rendered yet.
+        /// The file has not been rendered yet.
         case waiting
-        /// It was rendered, and isn't in place yet.
+        /// The file is rendered, but not installed yet.
         case due
         case inStep
-        /// It is in place, and the command hasn't succeeded since.
+        /// The file is installed, but the reload command has not succeeded since.
         case placed
         case failed(String)
     }
 
     private struct File {
         var wanted: [UInt8]?
-        /// What is known to be in place.
+        /// The contents that are known to be installed.
         var placed: [UInt8]?
-        /// What the service used last.
+        /// The contents that the service last loaded.
         var proven: [UInt8]?
         var condition = Condition.waiting
-        /// How often other contents were wanted.
+        /// Incremented whenever the desired contents change.
         var version = 0
         var retry = Retry()
     }
 
-    /// When something is tried again that failed.
+    /// Exponential backoff after a failure.
     private struct Retry {
         private(set) var time: ContinuousClock.Instant?
         private var pause = ReloadGroup.firstPause
@@ -71,27 +71,28 @@ struct ReloadGroup {
     private let hasCommand: Bool
     private var needsReload: Bool
     private var reloadRetry = Retry()
-    /// The files from before are to come back, because the command failed with the new ones.
+    /// Whether the previous files must be restored, because the reload failed with the new ones.
     private var isRestoring = false
 
     /// - Parameters:
-    ///   - hasCommand: whether there is a command at all.
-    ///   - needsReload: whether an agent before this one was stopped between placing files and the command.
+    ///   - hasCommand: whether the files have a reload command.
+    ///   - needsReload: whether the agent last stopped between installing files and reloading.
     init(hasCommand: Bool, needsReload: Bool) {
         self.hasCommand = hasCommand
         self.needsReload = needsReload && hasCommand
     }
 
-    /// What is to be seen of a file.
     func condition(of path: String) -> Condition { files[path]?.condition ?? .waiting }
 
-    /// Becomes another with each new content, so that it tells whose failure one is.
+    /// The version of a file's desired contents, which identifies the contents that a failure
+    /// refers to.
     func version(of path: String) -> Int { files[path]?.version ?? 0 }
 
-    /// Whether the service may not know yet what is in place.
+    /// Whether the service may not have loaded the installed files yet.
     var isReloadDue: Bool { needsReload || isRestoring }
 
-    /// A file was rendered. News end a pause: they may be what was missing.
+    /// Sets a file's desired contents. New contents reset the backoff, because they may fix the
+    /// failure.
     mutating func want(_ contents: [UInt8], at path: String) {
         var file = files[path] ?? File()
         guard file.wanted != contents else { return }
@@ -102,13 +103,13 @@ struct ReloadGroup {
         files[path] = file
     }
 
-    /// How a file is that nothing was heard against.
+    /// The status of a file that has not failed.
     private func standing(of file: File) -> Condition {
         if file.wanted != file.placed { return .due }
         return hasCommand && file.wanted != file.proven ? .placed : .inStep
     }
 
-    /// Nobody renders a file any more; it stays as it is.
+    /// Stops managing a file, which stays on disk.
     mutating func forget(_ path: String) { files[path] = nil }
 
     // MARK: - Steps
@@ -126,7 +127,8 @@ struct ReloadGroup {
         return .rest(until: times.compactMap { $0 }.min())
     }
 
-    /// Files were placed, with these contents: by now others may be wanted.
+    /// Records the results of installing these contents. The desired contents may have changed
+    /// meanwhile.
     mutating func placed(
         _ contents: [String: [UInt8]], _ results: [String: Placing],
         at now: ContinuousClock.Instant
@@ -150,7 +152,7 @@ struct ReloadGroup {
                 file.condition = .failed(reason)
                 file.retry.fail(at: now)
             }
-            // Others may be wanted by now, and don't wait for these.
+            // Newer contents do not inherit the failure or backoff of these.
             if file.wanted != contents[path] {
                 (file.condition, file.retry) = (standing(of: file), Retry())
             }
@@ -165,10 +167,10 @@ struct ReloadGroup {
         }
     }
 
-    /// The command has ended; nil if it succeeded.
+    /// Records the result of the reload command; `failure` is nil if it succeeded.
     mutating func reloaded(_ failure: String?, at now: ContinuousClock.Instant) {
         if isRestoring {
-            // With the old files the service is as well as it was; the new ones are tried again after a pause.
+            // The service is back on the old files. The new ones are retried after the backoff.
             isRestoring = false
             needsReload = false
             for (path, file) in files where file.placed != nil && file.placed == file.wanted {

@@ -48,7 +48,7 @@ extension TemplateDefaults.Wait {
         }
         guard let first = times.first ?? nil, times.count <= 2, let last = times.last ?? nil else {
             throw FileFault(
-                line: node.line, cause: "wait makes no sense", remedy: "write it as 5s:10s")
+                line: node.line, cause: "wait is invalid", remedy: "write it as 5s:10s")
         }
         self.init(minimum: first, maximum: times.count == 2 ? last : first * 4)
     }

@@ -1,39 +1,38 @@
 import GoTemplate
 import TemplateFunctions
 
-/// A file that is to be rendered from the store, as people describe it.
+/// The definition of a file to render from a template.
 package struct TemplateDefinition: Described {
     package typealias Fragment = TemplateDefaults
 
-    /// Where the template is.
+    /// A template file, or inline contents.
     package enum Source: Hashable, Sendable {
         case file(String)
         case text(String)
     }
 
-    /// A command with its time.
+    /// A check or reload command.
     package struct Action: Hashable, Sendable {
         /// The program and its arguments.
         package var words: [String]
-        /// How long it may take; nil for no limit.
+        /// The timeout; nil for no limit.
         package var timeout: Duration?
-        /// The variables that it gets.
         package var environment = CommandEnvironment()
     }
 
-    /// Who may read the file; what is nil is as it was, or as usual for a new file.
+    /// The file's mode and ownership. Nil keeps the old file's value, or the default for a new
+    /// file.
     package struct Access: Hashable, Sendable {
-        /// As in `chmod`.
+        /// The permission bits, as in `chmod`.
         package var mode: UInt32?
-        /// A name or a number.
+        /// A user name or UID.
         package var user: String?
-        /// A name or a number.
+        /// A group name or GID.
         package var group: String?
     }
 
-    /// The template.
     package var source: Source
-    /// The file that is written.
+    /// The path of the output file.
     package var destination: String
     /// The tool that the template was written for.
     package var dialect = ConfigurationTemplate.Dialect.consulTemplate
@@ -45,33 +44,32 @@ package struct TemplateDefinition: Described {
     package var sandbox: String?
     /// The definition file, which determines the defaults that apply.
     var origin = ""
-    /// Whether it has its own `wait` setting.
+    /// Whether the definition has its own `wait` setting.
     var hasWait = false
-    /// What parts actions from text.
+    /// The left action delimiter; empty for the default.
     package var left = ""
-    /// What parts text from actions.
+    /// The right action delimiter; empty for the default.
     package var right = ""
-    /// Whether a key that a map doesn't have is an error.
+    /// Whether indexing a map with a missing key is an error.
     package var failsOnMissingKey = false
-    /// What stands before the template's keys in the store.
+    /// The prefix to prepend to the template's keys.
     package var prefix = ""
     /// confd's `keys`: the paths under `prefix` that the template can see; all if empty.
     package var keys: [String] = []
-    /// Has to succeed with the new file before it takes the old one's place; `{{.src}}` is its path.
+    /// The validation command for a new file; `{{.src}}` expands to the staged file's path.
     package var check: Action?
-    /// Makes the service use the new file.
+    /// The command that makes the service load the new file.
     package var reload: Action?
-    /// Who may read the file.
     package var access = Access()
-    /// Whether the old file is kept beside the new one, as `.bak`.
+    /// Whether the previous file is kept as `FILE.bak`.
     package var keepsBackup = false
-    /// Whether the file is written where it is instead of being replaced: for files that are mounted alone.
+    /// Whether the file is overwritten instead of replaced, which a bind-mounted file requires.
     package var isWrittenInPlace = false
-    /// Whether a service that loses its last healthy instance may leave the file.
+    /// Whether the file is rendered even when a service loses its last healthy instance.
     package var allowsEmptyServices = false
-    /// How long there have to be no more changes before the file is written.
+    /// The debounce period: how long the data must be unchanged before the file is rendered.
     package var quietTime = Duration.zero
-    /// How long it waits for that at most.
+    /// The maximum delay that debouncing may add.
     package var longestWait = Duration.zero
 
     package var identity: String { destination }
@@ -80,7 +78,7 @@ package struct TemplateDefinition: Described {
         if case .file(let path) = source { [path, destination] } else { [destination] }
     }
 
-    /// A template with usual settings.
+    /// Creates a definition with default settings.
     package init(_ source: Source, destination: String) {
         self.source = source
         self.destination = destination
@@ -88,7 +86,8 @@ package struct TemplateDefinition: Described {
 }
 
 extension TemplateDefinition {
-    /// What a template writes besides its own file (`writeToFile`) is placed in the same way.
+    /// Creates the definition of an additional file from `writeToFile`, which is installed like a
+    /// rendered one.
     init(_ file: WrittenFile) {
         self.init(.text(""), destination: file.path)
         access = Access(
@@ -98,7 +97,7 @@ extension TemplateDefinition {
 }
 
 extension TemplateDefinition {
-    /// A template that is only tried.
+    /// Creates a definition for `kvagent render`, which writes no file.
     package init(file: String, dialect: String?, prefix: String) throws(FileFault) {
         self.init(.file(file), destination: file)
         self.prefix = prefix
@@ -108,7 +107,7 @@ extension TemplateDefinition {
         }
         guard let known = ConfigurationTemplate.Dialect(rawValue: dialect) else {
             throw FileFault(
-                cause: "there is no dialect \(dialect)", remedy: "use consul-template or confd")
+                cause: "unknown dialect \(dialect)", remedy: "use consul-template or confd")
         }
         self.dialect = known
     }

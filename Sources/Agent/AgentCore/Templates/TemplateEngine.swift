@@ -4,15 +4,16 @@ import KVRollouts
 import Logging
 import TemplateFunctions
 
-/// Renders all templates, each again when something changes that it asked for.
+/// Renders all templates, and renders each again when data that it read changes.
 ///
-/// All of them share one copy of the store's keys, so that a prefix costs one watch however many templates read it.
+/// All templates share one cache of the store's keys, so that a prefix costs one watch however many
+/// templates read it.
 package actor TemplateEngine {
-    /// Why a file isn't rendered.
+    /// Why a file is not rendered.
     private enum Trouble: Equatable {
-        /// Something is missing that may come.
+        /// Data is missing that may still appear.
         case lack(String)
-        /// The template can't work with the values that there are.
+        /// The template fails with the current values.
         case fault(String)
 
         var text: String {
@@ -26,22 +27,24 @@ package actor TemplateEngine {
         var definition: TemplateDefinition
         var template: TemplateText
         var questions: Set<Question> = []
-        /// Services that had an instance in service when the file was rendered last.
+        /// The services that had an instance in service at the last rendering.
         var served: Set<String> = []
         var trouble: Trouble? {
             didSet { if trouble != oldValue { troubleCount += 1 } }
         }
         private(set) var troubleCount = 0
-        /// Whether it is being rendered, up to the moment when its publisher knows.
+        /// True from the start of a rendering until the deployer has received the result.
         var isRendering = false
-        /// Whether it has had all its data once. As in consul-template, `wait` applies from then on.
+        /// Whether the template has been rendered once. As in consul-template, `wait` applies from
+        /// then on.
         var hasRendered = false
-        /// When it was first known that it has to be rendered again, and when it will be.
+        /// When the first change since the last rendering arrived.
         var dirtySince: ContinuousClock.Instant?
         var due: ContinuousClock.Instant?
     }
 
-    /// Changes that come together are one: a transaction's keys, or instances that start at the same time.
+    /// Changes within this window are batched, such as a transaction's keys or instances that start
+    /// together.
     private static let gatherTime = Duration.milliseconds(20)
     private static let filePause = Duration.seconds(5)
 
@@ -55,12 +58,12 @@ package actor TemplateEngine {
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
     private var publishers: [TemplateDefinition.Action?: (Publisher, Task<Void, Never>)] = [:]
     private let wakeups = Wakeups()
-    /// Who reads, for rollouts.
+    /// This node's identity as a rollout subscriber.
     private let instance: InstanceIdentity
     private var accounts: [[UInt8]: Account] = [:]
     private var hosts = HostAddresses()
 
-    /// What the cluster hears of one prefix that templates read.
+    /// The rollout status reporting for one prefix that templates read.
     private struct Account {
         let reports: InstanceReports
         var values = ValueAccount()
@@ -77,7 +80,7 @@ package actor TemplateEngine {
         self.log = log
     }
 
-    /// Works until the task is cancelled.
+    /// Runs until the task is cancelled.
     package func run() async {
         hosts = HostAddresses { host in Task { await self.heard(host: host) } }
         await withTaskGroup { group in
@@ -89,9 +92,9 @@ package actor TemplateEngine {
         for (_, task) in publishers.values { task.cancel() }
     }
 
-    // MARK: - What there is to render
+    // MARK: - Definitions and changes
 
-    /// Replaces the templates. Files of those that are gone stay as they are.
+    /// Replaces the templates. The files of removed templates stay on disk.
     package func replace(_ definitions: [TemplateDefinition]) async {
         let wanted = Dictionary(
             definitions.map { ($0.destination, $0) }, uniquingKeysWith: { first, _ in first })
@@ -108,7 +111,8 @@ package actor TemplateEngine {
         }
     }
 
-    /// The services look like this now.
+    /// Updates the service directory, and schedules the templates that depend on the changed
+    /// services.
     package func heard(_ directory: ServiceDirectory, changed: Set<String>) {
         let isFirst = self.directory == nil
         self.directory = directory
@@ -136,7 +140,8 @@ package actor TemplateEngine {
         }
     }
 
-    /// A template's own text, and files that it reads; also hosts, whose addresses change without a word.
+    /// Watches template sources and the files that templates read. It also refreshes host
+    /// addresses, which have no change notification.
     private func watchFiles() async {
         let wakeups = Wakeups()
         let notices = FileNotices(wakeups)
@@ -194,7 +199,7 @@ package actor TemplateEngine {
         case .waiting(let calls):
             let keys = watched.definition.keys.joined(separator: ", ")
             templates[path]?.trouble = .lack(
-                "it waits for " + calls.joined(separator: ", ")
+                "waiting for " + calls.joined(separator: ", ")
                     + (keys.isEmpty ? "" : "; its `keys` setting limits it to \(keys)"))
         case .failed(let fault):
             let trouble = Trouble.fault("\(fault)")
@@ -206,7 +211,7 @@ package actor TemplateEngine {
             guard lost.isEmpty || watched.definition.allowsEmptyServices else {
                 let names = lost.sorted().joined(separator: ", ")
                 let trouble = Trouble.lack(
-                    "no instance of \(names) is healthy, so the file stays as it is")
+                    "no instance of \(names) is healthy; keeping the previous file")
                 if watched.trouble != trouble {
                     log.warning("\(trouble.text)", metadata: ["file": "\(path)"])
                 }
@@ -245,7 +250,7 @@ package actor TemplateEngine {
 
     // MARK: - The store
 
-    /// Follows what templates ask for, and nothing twice.
+    /// Watches the prefixes that templates read, without overlap.
     private func followKeys() {
         let asked = Set(templates.values.flatMap(\.questions).compactMap(\.prefix))
         let needed = asked.filter { prefix in
@@ -254,7 +259,7 @@ package actor TemplateEngine {
         for prefix in needed where followers[prefix] == nil {
             followers[prefix] = Task { await self.follow(prefix) }
         }
-        // What covered them has been read, or nobody asks any more.
+        // Stop a watch once no template reads its prefix, or a prefix that covers it has been read.
         let known = keys.prefixes
         for (prefix, task) in followers where !needed.contains(prefix) {
             guard
@@ -284,7 +289,7 @@ package actor TemplateEngine {
         }
     }
 
-    /// Tells the cluster what became of the values that templates got.
+    /// Reports to the cluster whether templates applied or rejected the values that they received.
     private func tellAccounts() async {
         while !Task.isCancelled {
             for prefix in Array(accounts.keys) { await tellAccount(of: prefix) }
@@ -295,7 +300,7 @@ package actor TemplateEngine {
     private func tellAccount(of prefix: [UInt8]) async {
         guard let account = accounts[prefix], account.values.revision > 0,
             let files = await fileStates(readingFrom: prefix),
-            // Something may have come while others were asked.
+            // An update may have arrived while the deployers were queried.
             accounts[prefix]?.values.news == account.values.news
         else { return }
         do throws(KVClientError) {
@@ -307,11 +312,12 @@ package actor TemplateEngine {
             }
             accounts[prefix]?.values.settle(files, account.values.news)
         } catch {
-            log.info("the cluster isn't told which values templates have: \(error)")
+            log.info("cannot report the templates' rollout status: \(error)")
         }
     }
 
-    /// How the files are whose templates read something of a prefix; nil while one of them is on its way.
+    /// The states of the files whose templates read from a prefix; nil while any of them is being
+    /// updated.
     private func fileStates(
         readingFrom prefix: [UInt8]
     ) async -> [String: ValueAccount.FileState]? {
@@ -336,19 +342,18 @@ package actor TemplateEngine {
         return states
     }
 
-    // MARK: - What is to be seen
+    // MARK: - Status
 
-    /// A file and how it is.
+    /// The status of a rendered file.
     package struct Status: Sendable {
-        /// Where it is written.
         package let path: String
-        /// Whether file and service are as the store says.
+        /// Whether the file is up to date and has been reloaded.
         package let isInStep: Bool
-        /// Why not, or what is being done.
+        /// The status in words, or the reason for a failure.
         package let text: String
     }
 
-    /// All files, by their paths.
+    /// The status of all files, ordered by path.
     package var status: [Status] {
         get async {
             var status: [Status] = []
@@ -361,10 +366,10 @@ package actor TemplateEngine {
                     await publishers[watched.definition.reload]?.0.condition(of: path).0 ?? .waiting
                 let text: String
                 switch condition {
-                case .waiting: text = "nothing was rendered yet"
-                case .due: text = "a new file is on its way"
-                case .inStep: text = "in step"
-                case .placed: text = "in place; the command is due"
+                case .waiting: text = "not rendered yet"
+                case .due: text = "installing a new file"
+                case .inStep: text = "up to date"
+                case .placed: text = "installed; waiting for the reload command"
                 case .failed(let reason): text = reason
                 }
                 status.append(Status(path: path, isInStep: condition == .inStep, text: text))

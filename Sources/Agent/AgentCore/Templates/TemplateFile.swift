@@ -1,21 +1,22 @@
 import TemplateFunctions
 
-/// A file that describes templates, with the names of consul-template's settings or of confd's.
+/// A file of template definitions, with the setting names of consul-template or confd.
 package struct TemplateFile {
-    /// What it describes, before top-level defaults are applied.
+    /// The definitions, before top-level defaults are applied.
     private(set) var unresolvedContent = ReadFile<TemplateDefinition>()
     private let path: String
 
-    /// What it describes on its own.
+    /// The definitions, with only this file's top-level defaults applied.
     package var content: ReadFile<TemplateDefinition> {
         var content = unresolvedContent
         TemplateDefinition.applyFragments(in: &content)
         return content
     }
 
-    /// What the names of such files end with.
+    /// The supported file extensions.
     package static let endings = [".yaml", ".yml", ".json", ".toml", ".hcl"]
-    /// Settings of consul-template that say how it runs itself and reaches Consul. The agent has its own for that.
+    /// consul-template's settings for its own process and its connection to Consul. They are
+    /// ignored, because the agent has flags instead.
     private static let aboutTheTool = [
         "consul", "log_level", "log_file", "syslog", "pid_file", "max_stale", "block_query_wait",
         "reload_signal", "kill_signal", "dump_signal", "deduplicate", "token", "auth", "ssl",
@@ -23,7 +24,7 @@ package struct TemplateFile {
     ]
     private static let usualTimeout = Duration.seconds(30)
 
-    /// Reads a file, whose name tells the format.
+    /// Parses a file, whose name determines the format.
     package init(_ bytes: [UInt8], path: String) {
         self.path = path
         do throws(FileFault) {
@@ -32,7 +33,7 @@ package struct TemplateFile {
             let hasGlobalSettings = !file.remainingNames.isEmpty
             try readGlobalSettings(&file)
             if templates.isEmpty, !hasGlobalSettings {
-                let cause = "there is no template in this file"
+                let cause = "the file defines no template"
                 // consul-template's packages install files that hold only comments.
                 guard path.hasSuffix(".hcl") else {
                     throw FileFault(
@@ -106,7 +107,7 @@ package struct TemplateFile {
         template.isWrittenInPlace = try object.truth("in_place") ?? false
         template.allowsEmptyServices = try object.truth("allow_empty") ?? false
         if let wait = try TemplateDefaults.Wait(&object) { template.apply(wait) }
-        // Folders are always made, and errors never end the agent.
+        // Directories are always created, and errors never stop the agent.
         for name in ["create_dest_dirs", "error_fatal"] { _ = object.take(name) }
         try object.finish()
         return template
@@ -126,11 +127,11 @@ package struct TemplateFile {
         case (nil, nil): throw FileFault(line: object.line, cause: "source is missing")
         case (.some, .some):
             throw FileFault(
-                line: object.line, cause: "source and contents are there", remedy: "remove one")
+                line: object.line, cause: "both source and contents are set", remedy: "remove one")
         }
     }
 
-    /// A path as it is seen from this file.
+    /// Resolves a path relative to this file's directory.
     private func resolved(_ text: String) -> String {
         guard !text.hasPrefix("/"), let slash = path.lastIndex(of: "/") else { return text }
         return path[...slash] + text
@@ -157,14 +158,14 @@ package struct TemplateFile {
         if let name = try object.text("dialect") {
             guard let dialect = ConfigurationTemplate.Dialect(rawValue: name) else {
                 throw FileFault(
-                    line: object.line, cause: "there is no dialect \(name)",
+                    line: object.line, cause: "unknown dialect \(name)",
                     remedy: "use consul-template or confd")
             }
             template.dialect = dialect
         } else if path.hasSuffix(".toml") {
             template.dialect = .confd
         } else if case .file(let name) = template.source, name.hasSuffix(".tmpl") {
-            // Users of both tools choose this ending.
+            // Users of both tools choose this extension.
             let isConfd =
                 usesConfdNames
                 || ![".hcl", ".json", ".conf", ".cfg"].contains(where: path.hasSuffix)
@@ -180,7 +181,7 @@ package struct TemplateFile {
     ) throws(FileFault) -> TemplateDefinition.Action? {
         for name in names {
             guard let words = try object.texts(name), !words.joined().isEmpty else { continue }
-            // One text is a line for the shell, as people type it; a list is a program with its arguments.
+            // A single string is a shell command; a list is a program with its arguments.
             return TemplateDefinition.Action(
                 words: words.count == 1 ? ["/bin/sh", "-c", words[0]] : words,
                 timeout: Self.usualTimeout)
@@ -213,7 +214,7 @@ package struct TemplateFile {
         return reload
     }
 
-    // MARK: - The file
+    // MARK: - Ownership and mode
 
     private func access(
         _ object: inout FileObject
@@ -223,7 +224,7 @@ package struct TemplateFile {
             guard let text = try object.nonEmptyText(name) else { continue }
             guard let mode = UInt32(text.trimmingPrefix("0o"), radix: 8), mode <= 0o7777 else {
                 throw FileFault(
-                    line: object.line, cause: "\(name) is \"\(text)\"",
+                    line: object.line, cause: "\(name) has the invalid mode \"\(text)\"",
                     remedy: "write it in octal, as in chmod: 0644")
             }
             // consul-template reads 0 as unset.

@@ -4,19 +4,19 @@ import GoTemplate
 import SecureTransport
 import TemplateFunctions
 
-/// A template's text as it was read last, and the files that it depends on.
+/// A parsed template, and the files that it depends on.
 struct TemplateText {
-    /// What comes of it.
+    /// The result of rendering.
     enum Outcome {
         case complete([UInt8], files: [WrittenFile])
-        /// These have no answer yet.
+        /// These function calls are waiting for data.
         case waiting([String])
         case failed(FileFault)
     }
 
     private let definition: TemplateDefinition
     private var template: Result<ConfigurationTemplate, FileFault>
-    /// The template itself, and what it read when it was rendered last.
+    /// The modification stamps of the template source and of the files that it has read.
     private var stamps: [String: FileStamp] = [:]
 
     init(_ definition: TemplateDefinition) {
@@ -35,7 +35,7 @@ struct TemplateText {
             (bytes, name) = (Array(text.utf8), "contents of " + definition.destination)
         case .file(let path):
             guard let data = try? Data(contentsOf: URL(filePath: path)) else {
-                return .failure(FileFault(file: path, cause: "the template can't be read"))
+                return .failure(FileFault(file: path, cause: "cannot read the template"))
             }
             (bytes, name) = (Array(data), path)
         }
@@ -63,7 +63,7 @@ struct TemplateText {
                 return .failure(
                     FileFault(
                         file: name, cause: "the function \(call.name) is in function_denylist",
-                        remedy: "remove the call, or the entry"))
+                        remedy: "remove the call, or the denylist entry"))
             }
             return .success(template)
         } catch {
@@ -109,7 +109,7 @@ struct TemplateText {
         }
     }
 
-    /// Where the files are that it depends on.
+    /// The directories of the files that the template depends on.
     var folders: Set<String> {
         Set(
             stamps.keys.map {
@@ -117,14 +117,15 @@ struct TemplateText {
             })
     }
 
-    /// Notes which files were read.
+    /// Starts tracking the files among these dependencies.
     mutating func reads(_ questions: Set<Question>) {
         for case .file(let path) in questions where stamps[path] == nil {
             stamps[path] = FileStamp(path)
         }
     }
 
-    /// Whether one of the files is different now; the template is read anew then.
+    /// Returns whether any tracked file has changed, and parses the template again if its source
+    /// has.
     mutating func hasChanged() -> Bool {
         let changed = stamps.keys.filter { stamps[$0] != FileStamp($0) }
         for path in changed { stamps[path] = FileStamp(path) }

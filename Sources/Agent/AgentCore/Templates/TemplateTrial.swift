@@ -1,11 +1,11 @@
 import KVClient
 import KVDiscovery
 
-/// Renders a template once, with what the store says now.
+/// Renders a template once from the store's current state, without writing a file.
 package struct TemplateTrial: Sendable {
-    /// Why there is no result.
+    /// Why rendering failed.
     package struct Failure: Error, Sendable, CustomStringConvertible {
-        /// What is wrong, or what is missing.
+        /// The error, or the missing data.
         package let description: String
     }
 
@@ -15,7 +15,6 @@ package struct TemplateTrial: Sendable {
     private let instances: InstanceKeys
     private let machine: ServiceDefinition.Machine
 
-    /// A trial on this machine.
     package init(
         _ client: KVClient, _ instances: InstanceKeys, on machine: ServiceDefinition.Machine
     ) {
@@ -24,7 +23,8 @@ package struct TemplateTrial: Sendable {
         self.machine = machine
     }
 
-    /// The file's contents; what isn't there yet is waited for until the deadline, which then names it.
+    /// Returns the rendered contents. It waits for missing data until the deadline, and then throws
+    /// an error that lists that data.
     package func render(
         _ definition: TemplateDefinition, until deadline: ContinuousClock.Instant
     ) async throws -> [UInt8] {
@@ -60,7 +60,8 @@ package struct TemplateTrial: Sendable {
                 guard .now < deadline else {
                     throw Failure(
                         description:
-                            "\(definition.destination) waits for " + calls.joined(separator: ", "))
+                            "\(definition.destination) is waiting for "
+                            + calls.joined(separator: ", "))
                 }
                 try await Task.sleep(for: Self.firstPause)
             }
@@ -68,12 +69,12 @@ package struct TemplateTrial: Sendable {
     }
 
     private func state(of prefix: [UInt8]) async throws(KVClientError) -> RangeNotice {
-        // The first notice is the state, or that there is none to be had.
+        // The first update is either the full state or an interruption.
         var notices = client.follow(.prefix(prefix)).makeAsyncIterator()
         switch try await notices.next() {
         case .interrupted(let error): throw error
         case .some(let notice): return notice
-        case nil: throw KVClientError(.cancelled, cause: "the call was cancelled")
+        case nil: throw KVClientError(.cancelled, cause: "the request was cancelled")
         }
     }
 }

@@ -3,23 +3,24 @@ import Glibc
 import KVDiscovery
 import TemplateFunctions
 
-/// What a template sees while it renders: one state of the store and of the services. It notes what was asked.
+/// The data of one rendering: a consistent state of the keys and services. It records the
+/// template's dependencies.
 final class TemplateView: TemplateData {
     private static let slash = UInt8(ascii: "/")
 
     private let keys: KnownKeys
-    /// Nil until a server has answered.
+    /// Nil until the instances have been read from the store.
     private let directory: ServiceDirectory?
     private let machine: ServiceDefinition.Machine
     private let hosts: HostAddresses
-    /// What stands in front of the template's keys in the store.
+    /// The prefix that is prepended to the template's keys.
     private let base: [UInt8]
     private let scope: KeyScope
     /// confd normalizes the slashes in the keys that it reads.
     private let normalizesKeys: Bool
     private let sandbox: String?
     private(set) var questions: Set<Question> = []
-    /// Knows the values that the template has read.
+    /// Collects the values that the template has read.
     private(set) var redactor = ValueRedactor()
 
     init(
@@ -36,8 +37,8 @@ final class TemplateView: TemplateData {
         base = Array(Self.base(definition).utf8)
     }
 
-    /// confd's keys always begin with a slash. Those of consul-template stand in the store as they stand in the
-    /// template, unless its prefix says otherwise.
+    /// confd's keys always begin with a slash. consul-template's keys are used as written, unless
+    /// the definition's prefix begins with one.
     private static func base(_ definition: TemplateDefinition) -> String {
         let parts = definition.prefix.split(separator: "/")
         let isRooted = definition.dialect == .confd || definition.prefix.hasPrefix("/")
@@ -64,7 +65,8 @@ final class TemplateView: TemplateData {
         return pair(at: [Self.slash] + key, shownAs: [Self.slash] + key, isOptional: true)
     }
 
-    /// - Parameter isOptional: whether a key that the agent must not read is treated as missing.
+    /// - Parameter isOptional: whether a key that the agent has no permission to read is treated as
+    ///   missing.
     private func pair(
         at stored: [UInt8], shownAs key: [UInt8], isOptional: Bool = false
     ) -> Answer<StoredPair?> {
@@ -164,7 +166,7 @@ final class TemplateView: TemplateData {
     var ownNode: String { machine.node }
     var datacenter: String { machine.datacenter }
 
-    // MARK: - This machine
+    // MARK: - This node
 
     func file(_ path: String) -> Answer<[UInt8]?> {
         questions.insert(.file(path))

@@ -1,18 +1,18 @@
-/// Whether templates can work with the newest values of a prefix, for the cluster to hear: it stops a rollout that an
-/// instance refuses. The part without I/O.
+/// Decides, without I/O, whether to report the latest values of a prefix as applied or as failed. A
+/// failure report stops a rollout.
 struct ValueAccount {
-    /// Why a file isn't as the store says.
+    /// Why a file is not up to date.
     struct Trouble: Equatable {
         let text: String
-        /// Which try it was: the same words later may be about other values.
+        /// Identifies the attempt, because the same message may later refer to other values.
         let attempt: Int
     }
 
-    /// How a file is, once everything has been tried.
+    /// The state of a file after rendering, installation and reload have finished.
     enum FileState: Equatable {
         case inStep
         case failed(Trouble)
-        /// Something else is missing, so that nobody knows what the values are good for.
+        /// Other data is missing, so it is unknown whether the values work.
         case lacking
     }
 
@@ -21,13 +21,14 @@ struct ValueAccount {
         case refuses(String, at: Int64)
     }
 
-    /// What was heard last.
+    /// The revision of the latest update.
     private(set) var revision: Int64 = 0
-    /// Counts what was heard: a rollout that stops gives values back that have older revisions.
+    /// The number of updates. Revisions cannot serve instead, because a stopped rollout restores
+    /// values with older revisions.
     private(set) var news = 0
-    /// The news with which a file was tried last, and what came of it, by its path.
+    /// The update with which each file was last tried, and the result, by path.
     private var tried: [String: (news: Int, trouble: Trouble?)] = [:]
-    /// The news that were said to work; nil if something has failed since.
+    /// The update that was reported as applied; nil if a file has failed since.
     private var accepted: Int?
 
     mutating func heard(_ revision: Int64) {
@@ -35,8 +36,8 @@ struct ValueAccount {
         news += 1
     }
 
-    /// What is to be said; nil if it was said already, or if others are to blame: for trouble that was there before,
-    /// or that came after the values had worked.
+    /// The report to send. It is nil if it has been sent already, or if the values did not cause
+    /// the failure: it existed before them, or began after they had worked.
     func report(_ files: [String: FileState]) -> Report? {
         for (path, state) in files.sorted(by: { $0.key < $1.key }) {
             guard case .failed(let trouble) = state else { continue }
@@ -49,9 +50,9 @@ struct ValueAccount {
         return .runs(revision)
     }
 
-    /// What there was to say of these has been said.
+    /// Records that these states have been reported.
     ///
-    /// - Parameter news: what was known then.
+    /// - Parameter news: the update count at that time.
     mutating func settle(_ files: [String: FileState], _ news: Int) {
         tried = tried.filter { files[$0.key] != nil }
         for (path, state) in files {

@@ -1,17 +1,15 @@
-/// A text that stops growing one byte above its bound, so that whoever writes it needn't look. Who
-/// takes it sees by its length that it isn't whole.
+/// An output buffer that stops growing one byte above its limit, so that writers need no checks.
+/// The consumer detects the overflow from the length.
 package struct BoundedText {
-    /// What was written.
     package private(set) var bytes: [UInt8] = []
     private let maxBytes: Int
 
-    /// An empty text.
     package init(maxBytes: Int) { self.maxBytes = maxBytes }
 
-    /// Whether writing more is in vain.
+    /// Whether the limit is exceeded, so that further appends have no effect.
     package var isFull: Bool { bytes.count > maxBytes }
 
-    /// Appends as much as has room.
+    /// Appends as many bytes as fit.
     package mutating func append(_ more: some Collection<UInt8>) {
         if more.count <= maxBytes - bytes.count {
             bytes.append(contentsOf: more)
@@ -20,15 +18,12 @@ package struct BoundedText {
         }
     }
 
-    /// Appends a text.
     package mutating func append(_ text: String) { append(text.utf8) }
 
-    /// Appends a byte.
     package mutating func append(byte: UInt8) {
         if !isFull { bytes.append(byte) }
     }
 
-    /// Appends a byte many times.
     package mutating func append(repeating byte: UInt8, count: Int) {
         append(repeatElement(byte, count: max(0, count)))
     }

@@ -42,7 +42,7 @@ struct CatalogNode: Sendable {
 struct CatalogEntry: Sendable {
     let instance: ServiceInstance
     let node: CatalogNode
-    /// Unique on its node, as far as the instance's owner took care of that.
+    /// The instance ID, which is unique on its node only if the registering client ensured that.
     let id: String
 
     init(_ instance: ServiceInstance, nodes: [String: NodeRecord], datacenter: String) {
@@ -61,7 +61,8 @@ struct CatalogEntry: Sendable {
         return CatalogEntry(instance, nodes: [:], datacenter: "")
     }
 
-    /// Entries by ID. Owners other than the Consul API can use one ID for two services.
+    /// Builds an object of entries by ID. Clients that bypass the Consul API can use one ID for two
+    /// services.
     static func byID(_ entries: [CatalogEntry], _ json: (CatalogEntry) -> JSON) -> JSON {
         var seen: Set<String> = []
         return .object(

@@ -14,7 +14,7 @@ struct CatalogIndex {
         case everything
     }
 
-    /// Above this many, the indexes of removed services and nodes are forgotten.
+    /// Above this number of topics, the indexes of removed services and nodes are dropped.
     private static let maxTopics: Int = 100_000
 
     private var base: Int64 = 1
@@ -44,7 +44,8 @@ struct CatalogIndex {
         for name in changed {
             let before = Set(old.directory.instances(of: name))
             let differing = before.symmetricDifference(new.directory.instances(of: name))
-            // An instance that came and went between two updates may have been seen on another agent.
+            // An instance that was added and removed between two updates may have been seen on
+            // another agent.
             topics.insert(.service(name.lowercased()))
             if differing.isEmpty { topics.insert(.registrations) }
             var registrations: Set<ServiceInstance> = []

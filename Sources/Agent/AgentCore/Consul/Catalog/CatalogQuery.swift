@@ -15,7 +15,7 @@ struct CatalogQuery: Hashable, Sendable {
 
         var takesName: Bool { rawValue.hasSuffix("/") }
 
-        /// What a filter is applied to.
+        /// A sample result, against which filters are validated.
         fileprivate var example: JSON {
             let entry = CatalogEntry.example
             return switch self {
@@ -64,7 +64,7 @@ struct CatalogQuery: Hashable, Sendable {
         }
     }
 
-    /// Whether the response would say that the named service or node does not exist.
+    /// Whether the response would imply that the named service or node does not exist.
     func findsNothing(in view: CatalogView) -> Bool {
         switch topic {
         case .service: view.known.directory.instances(matching: name).isEmpty

@@ -5,7 +5,7 @@ import NIOCore
 actor ConsulCatalog {
     /// Encoded responses are shared by all queries until their topic changes.
     private static let maxCachedBytes: Int = 24 << 20
-    /// An estimate of what a cached response takes in addition to its body.
+    /// The estimated memory overhead of a cached response, excluding its body.
     private static let cacheEntryBytes: Int = 4 << 10
     /// How long a query waits for the first state of the store.
     private static let startWait: TimeAmount = .seconds(2)
@@ -70,7 +70,7 @@ actor ConsulCatalog {
             hasLeader: view.known.interruption == nil)
     }
 
-    /// An empty result would make clients drop their servers, so unknown is an error.
+    /// An empty result would make clients drop their servers, so an incomplete view is an error.
     private func body(for query: CatalogQuery) throws(ConsulError) -> ByteBuffer {
         let known = view.known
         guard known.isComplete || known.source != .nothing && !query.findsNothing(in: view) else {

@@ -82,7 +82,7 @@ indirect enum Filter: Hashable, Sendable {
                 throw FilterError(cause: "Selector \"\(selector)\" is not valid")
             }
             guard known.count < path.count || Self.applies(test, to: value) else {
-                throw FilterError(cause: "the operator or value does not fit \"\(selector)\"")
+                throw FilterError(cause: "the operator or value does not apply to \"\(selector)\"")
             }
         }
     }

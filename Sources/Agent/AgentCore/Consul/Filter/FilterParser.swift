@@ -15,7 +15,7 @@ struct FilterParser {
 
     static func parse(_ text: String) throws(FilterError) -> Filter {
         guard text.utf8.count <= maxBytes else {
-            throw FilterError(cause: "a filter can have \(maxBytes) bytes")
+            throw FilterError(cause: "the filter exceeds the limit of \(maxBytes) bytes")
         }
         var parser = FilterParser(tokens: try tokenize(Array(text.utf8))[...])
         let filter = try parser.disjunction(depth: 0)
@@ -89,7 +89,7 @@ struct FilterParser {
 
     private mutating func term(depth: Int) throws(FilterError) -> Filter {
         guard depth < Self.maxDepth else {
-            throw FilterError(cause: "a filter can be nested \(Self.maxDepth) levels deep")
+            throw FilterError(cause: "the filter is nested more than \(Self.maxDepth) levels deep")
         }
         if skip(.word("not")) { return .not(try term(depth: depth + 1)) }
         if skip(.symbol("(")) {

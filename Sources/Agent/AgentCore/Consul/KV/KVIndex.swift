@@ -10,11 +10,13 @@ struct KVIndex {
         var newestRevision: Int64
         var index: Int64
         var readRevision: Int64
-        /// Reveals a key that came and went between two reads, which another agent may have shown.
+        /// Reveals a key that was created and deleted between two reads, which another agent may
+        /// have returned.
         var eventRevision: Int64 = 0
     }
 
-    /// Above this many, all are forgotten, which costs their clients one needless response.
+    /// Above this number of selections, all are dropped, which costs their clients one needless
+    /// response.
     private static let maxSelections: Int = 20_000
 
     private var tracked: [KVSelection: Tracked] = [:]
@@ -39,7 +41,7 @@ struct KVIndex {
         } else if tracked.count >= Self.maxSelections {
             reset()
         }
-        // Patroni compares the two.
+        // Patroni compares a key's `ModifyIndex` with the index of the response.
         if selection.kind == .key, next.count == 1 { next.index = newest }
         tracked[selection] = next
         note(selection)

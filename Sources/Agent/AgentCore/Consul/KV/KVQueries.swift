@@ -88,7 +88,8 @@ actor KVQueries {
                 try await follow(watch)
             } catch {
                 if !Task.isCancelled {
-                    log.error("blocking KV queries poll, because keys cannot be watched: \(error)")
+                    log.error(
+                        "cannot watch keys, so blocking KV queries fall back to polling: \(error)")
                 }
                 signals.fireAll()
                 try? await Task.sleep(for: Self.retryPause)
@@ -97,13 +98,13 @@ actor KVQueries {
         }
     }
 
-    /// Returns when the watch has lost its place in the history.
+    /// Returns when the watch's revision has been compacted.
     private func follow(_ watch: Watch) async throws(KVClientError) {
         var isEstablished = false
         while true {
             switch try await watch.next() {
             case .established where !isEstablished:
-                // What happened before this point is unknown.
+                // Changes before the watch was established may have been missed.
                 isEstablished = true
                 index.reset()
                 signals.fireAll()

@@ -2,7 +2,7 @@ import EtcdMessages
 import FoundationEssentials
 import KVClient
 
-/// What a KV read asks for.
+/// The key or key prefix that a KV request selects.
 struct KVSelection: Hashable, Sendable {
     enum Kind: CaseIterable, Sendable {
         case key
@@ -30,7 +30,7 @@ struct KVStore: Sendable {
     let client: KVClient
     let exposed: ExposedKeys
 
-    /// Linearizable.
+    /// Reads a selection linearizably.
     func read(_ selection: KVSelection) async throws(KVClientError) -> KVSnapshot {
         if selection.kind == .key {
             let response = try await client.readTogether([

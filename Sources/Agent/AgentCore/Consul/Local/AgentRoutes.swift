@@ -57,7 +57,8 @@ struct AgentRoutes: Sendable {
         return HTTPAnswer(.object(checks.filter { filter?.accepts($1) ?? true }))
     }
 
-    /// From the monitor, so that they are current during an outage and have the latest output.
+    /// This node's entries. They are read from the health monitor, so that they are current during
+    /// an outage and have the latest output.
     private func localEntries() async -> [CatalogEntry] {
         await monitor.state.compactMap { _, health in
             guard var instance = health.instance(on: machine, at: .now) else { return nil }
@@ -181,7 +182,7 @@ struct AgentRoutes: Sendable {
 }
 
 extension String {
-    /// What follows a prefix; nil without that prefix.
+    /// The rest of the string after a prefix; nil if it does not have that prefix.
     func suffix(after prefix: String) -> String? {
         utf8.starts(with: prefix.utf8)
             ? String(decoding: utf8.dropFirst(prefix.utf8.count), as: UTF8.self) : nil

@@ -2,7 +2,7 @@ import IPAddresses
 import JSONCoding
 import KVDiscovery
 
-/// The body of a registration request, which is a definition as in a file, within tighter rules.
+/// The body of a registration request: a definition as in a file, with stricter validation.
 struct RegistrationBody {
     /// A service and all its checks have to fit into one record in the store.
     static let maxBytes: Int = 64 << 10
@@ -10,10 +10,11 @@ struct RegistrationBody {
 
     private var members: [FileNode.Member]
 
-    /// Go's clients send null, "" and {} for what is absent.
+    /// Parses a body, and drops null, "" and {}, which Go clients send for absent values.
     init(_ bytes: [UInt8]) throws(ConsulError) {
         guard bytes.count <= Self.maxBytes else {
-            throw ConsulError(.payloadTooLarge, "a registration can have \(Self.maxBytes) bytes")
+            throw ConsulError(
+                .payloadTooLarge, "the registration exceeds the limit of \(Self.maxBytes) bytes")
         }
         let root: FileNode
         do {
@@ -43,7 +44,7 @@ struct RegistrationBody {
             return kept.isEmpty ? nil : FileNode(line: node.line, value: .list(kept))
         case .object(let members):
             let kept = members.compactMap { member in
-                // Empty values are data there.
+                // Empty values in `Meta` are significant.
                 if plain(member.name) == "meta", case .object = member.node.value { return member }
                 return pruned(member.node).map { FileNode.Member(name: member.name, node: $0) }
             }
@@ -51,7 +52,8 @@ struct RegistrationBody {
         }
     }
 
-    /// Must match the reader, or a check under another spelling would escape the rules here.
+    /// Normalizes a name as `FileObject` does. Otherwise a check under another spelling would
+    /// bypass the validation here.
     private static func plain(_ name: String) -> String { FileObject.plain(name) }
 
     private mutating func take(_ name: String) -> FileNode? {
@@ -157,8 +159,8 @@ struct RegistrationBody {
         return try body.check(of: service, defaultID: defaultID)
     }
 
-    /// A permanently critical stand-in for a saved check that is invalid. Without it, the service would
-    /// count as healthy.
+    /// A permanently critical stand-in for a saved check that is invalid. Without it, the service
+    /// would count as healthy.
     static func placeholder(forCheck bytes: [UInt8]) -> Registrations.Check? {
         guard var body = try? RegistrationBody(bytes), let id = try? body.takeText("id"),
             let service = try? body.takeText("serviceid")

@@ -2,10 +2,11 @@ import FileAccess
 import JSONCoding
 import KVDiscovery
 
-/// What applications have registered through the Consul API. Services are named by their local ID.
+/// The services and checks that applications have registered through the Consul API. Services are
+/// identified by their local ID.
 struct Registrations: Sendable {
     struct Service: Sendable {
-        /// Without checks.
+        /// The definition without its checks.
         let definition: ServiceDefinition
         let source: [UInt8]
     }
@@ -69,7 +70,7 @@ struct Registrations: Sendable {
         guard services[id] != nil || services.count < Self.maxServices else {
             throw ConsulError(
                 .tooManyRequests,
-                "a node can register \(Self.maxServices) services; deregister some")
+                "a node can register at most \(Self.maxServices) services; deregister some")
         }
         services[id] = service
         if replacesChecks { checks.removeAll { $0.service == id } }
@@ -88,7 +89,7 @@ struct Registrations: Sendable {
         else {
             throw ConsulError(
                 .badRequest,
-                "a service can have \(ServiceDefinition.maxChecks) checks of "
+                "a service can have at most \(ServiceDefinition.maxChecks) checks of "
                     + "\(RegistrationBody.maxBytes) bytes in total; deregister some")
         }
     }
