@@ -1,10 +1,10 @@
-/// A call of a function, for those who want to know what a template asks for.
+/// A function call in a template, which shows what data the template depends on.
 public struct FunctionCall: Sendable, Equatable, CustomStringConvertible {
-    /// The function.
+    /// The function's name.
     public let name: String
-    /// Its arguments as they print; nil where the template computes one.
+    /// The formatted arguments; nil for an argument that the template computes.
     public let arguments: [String?]
-    /// As it could stand in a template: `key "a/b"`.
+    /// The call in template syntax, such as `key "a/b"`.
     public let description: String
 
     init(name: String, arguments: [Value?]) {
@@ -17,18 +17,18 @@ public struct FunctionCall: Sendable, Equatable, CustomStringConvertible {
     }
 }
 
-/// A call whose result isn't there yet.
+/// A function call whose result is not available yet.
 public struct WaitingCall: Sendable, Equatable {
-    /// The function with the arguments that it had.
+    /// The function and its evaluated arguments.
     public let call: FunctionCall
-    /// What is missing.
+    /// A description of the missing data.
     public let reason: String
-    /// Where the call stands, counted from one.
+    /// The 1-based line of the call.
     public let line: Int
 }
 
 extension Template {
-    /// All calls of functions, in the order in which they stand there, whether they will run or not.
+    /// All function calls in source order, whether or not they would be executed.
     public var calls: [FunctionCall] {
         var collector = CallCollector()
         for body in definitions.values { collector.visit(body) }

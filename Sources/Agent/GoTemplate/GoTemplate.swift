@@ -1,27 +1,27 @@
-//  GoTemplate: Go's template language (text/template), text and values in, text out.
+// GoTemplate: an implementation of Go's template language (text/template).
 //
-//  What it promises
-//  - The same bytes as Go's own program writes, and the same messages when it refuses: the tests
-//    compare both with what Go made.
-//  - Nothing that a template holds can hang or exhaust the caller: depth, steps, texts and output
-//    are bounded (`Parser.maxDepth`, `RenderLimits`, `Meter.maxValueDepth`).
-//  - No I/O. What a template knows of the world comes from its data and its functions.
-//  - A template is read once and rendered as often as one likes, on any thread.
+// Guarantees:
+// - Output and error messages are byte for byte those of Go. The tests compare both with results
+//   recorded from Go.
+// - No template can hang the caller or exhaust its memory: depth, steps, string sizes and output
+//   are bounded (`Parser.maxDepth`, `RenderLimits`, `Meter.maxValueDepth`).
+// - It performs no I/O. A template sees only its data and its functions.
+// - A template is parsed once, and can be rendered any number of times on any thread.
 //
-//  What it doesn't do
-//  - Complex numbers are refused as wrong numbers.
-//  - Pointers don't print as addresses: `{…}` stands for the thing itself.
-//  - Lists that `slice` cuts out don't share their elements with the whole.
+// Differences from Go:
+// - Complex numbers are rejected as invalid numbers.
+// - A pointer prints as the value that it points to (`{…}`), not as an address.
+// - The result of `slice` does not share its elements with the original list.
 
-/// A template that can be rendered.
+/// A parsed template.
 public struct Template: Sendable {
-    /// What a key gives that a map doesn't have.
+    /// The result of looking up a missing map key, as in Go's `missingkey` option.
     public enum MissingKey: Sendable {
-        /// `<no value>`, and the same for its fields.
+        /// `<no value>`, also for any field of the result.
         case noValue
-        /// What the map's values are when empty: an empty text in a map of texts.
+        /// The zero value of the map's value type, such as the empty string.
         case zero
-        /// An error.
+        /// Rendering fails.
         case failure
     }
 
@@ -29,12 +29,12 @@ public struct Template: Sendable {
     let definitions: [[UInt8]: [Statement]]
     let missingKey: MissingKey
 
-    /// Reads a template.
+    /// Parses a template.
     ///
     /// - Parameters:
-    ///   - name: what messages call it.
-    ///   - functions: names of the functions that will be there, besides Go's own ones.
-    ///   - refusals: why some functions aren't there, for who uses them nevertheless.
+    ///   - name: the template's name in error messages.
+    ///   - functions: the names of the functions that will be available, besides the built-in ones.
+    ///   - refusals: explanations for unsupported functions, by name, which are added to the error.
     public init(
         _ text: [UInt8], name: String, delimiters: Delimiters = Delimiters(),
         missingKey: MissingKey = .noValue, functions: Set<String> = [],
@@ -46,16 +46,16 @@ public struct Template: Sendable {
             of: source, functions: functions, refusals: refusals)
     }
 
-    /// What comes of a template.
+    /// The result of rendering.
     public enum Rendering: Sendable, Equatable {
-        /// All that it writes.
+        /// The full output.
         case complete([UInt8])
-        /// Nothing yet, because these calls have no result yet. There may be more of them once
-        /// these have one.
+        /// No output, because these calls are waiting for data. More calls may wait once these have
+        /// their results.
         case waiting([WaitingCall])
     }
 
-    /// Renders it. If it fails or waits, nothing of what it wrote before comes out.
+    /// Renders the template. If it fails or waits, no partial output is returned.
     public func render(
         _ data: Value = .null, functions: [String: Function] = [:], meter: Meter = Meter()
     ) throws(TemplateError) -> Rendering {
@@ -63,7 +63,7 @@ public struct Template: Sendable {
         do throws(TemplateError) {
             try evaluation.render(with: data)
         } catch {
-            // An error behind something missing may come of what is missing.
+            // An error after a waiting call may be caused by the missing data, so it is ignored.
             if evaluation.waitingCalls.isEmpty || error.kind == .limit { throw error }
         }
         return evaluation.waitingCalls.isEmpty

@@ -31,13 +31,13 @@ public struct Reason: Sendable, Equatable, ExpressibleByStringInterpolation,
         redacted += text
     }
 
-    /// Appends something that may derive from a secret.
+    /// Appends a value that may derive from a secret.
     public mutating func appendInterpolation(_ value: some Any) {
         full += String(describing: value)
         redacted += Self.placeholder
     }
 
-    /// Appends something that is safe to log.
+    /// Appends a value that is safe to log.
     public mutating func appendInterpolation(public value: some Any) {
         appendLiteral(String(describing: value))
     }

@@ -1,30 +1,31 @@
-/// Why a template can't be read or rendered.
+/// An error in parsing or rendering a template.
 public struct TemplateError: Error, Equatable, CustomStringConvertible {
-    /// Whose fault it is.
+    /// The category of an error.
     public enum Kind: Sendable {
-        /// The template can't be read.
+        /// The template cannot be parsed.
         case syntax
-        /// It can be read, but not rendered with these values.
+        /// The template cannot be rendered with these values.
         case evaluation
-        /// A bound was reached.
+        /// A resource limit was exceeded.
         case limit
     }
 
-    /// Whose fault it is.
+    /// The error's category.
     public let kind: Kind
-    /// What the template is called.
+    /// The template's name.
     public let name: String
-    /// Counted from one.
+    /// The 1-based line.
     public let line: Int
-    /// Bytes in front of it on the line; nil if only the line is known.
+    /// The 0-based byte column; nil if only the line is known.
     public let column: Int?
-    /// The cause, with name, line and column, in Go's words.
+    /// Go's error text, with the template's name, line and column.
     public let message: String
     /// The message without any data that the template read, for logs and status reports.
     public let redactedMessage: String
-    /// What to do about it; nil if the cause says so itself.
+    /// How to fix the error; nil if no remedy is known.
     public let remedy: String?
-    /// Whether something isn't there yet. Such an error ends only the statement that needs it.
+    /// Whether data is not available yet. Such an error aborts only the statement that needs the
+    /// data.
     let isWaiting: Bool
 
     init(

@@ -1,7 +1,7 @@
 import GoTemplate
 import JSONCoding
 
-/// Functions of both tools that mean the same in both.
+/// The functions that consul-template and confd define identically.
 enum CommonFunctions {
     static var functions: FunctionTable {
         [

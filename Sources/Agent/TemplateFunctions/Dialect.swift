@@ -23,10 +23,11 @@ extension ConfigurationTemplate.Dialect {
         }
     }
 
-    /// What its templates may call, and what they may not.
+    /// The supported and unsupported function names of a dialect.
     struct Vocabulary: Sendable {
         let names: Set<String>
-        /// Functions that there are in the tool and not here, with what to do instead.
+        /// The original tool's functions that are not supported, each with a reason and an
+        /// alternative.
         let refusals: [String: String]
 
         fileprivate init(_ dialect: ConfigurationTemplate.Dialect, refusing groups: [Refusal]) {
@@ -45,7 +46,8 @@ extension ConfigurationTemplate.Dialect {
         .consulTemplate, refusing: Refusal.consulTemplate)
     private static let confdVocabulary = Vocabulary(.confd, refusing: Refusal.confd)
 
-    /// Made once, because it doesn't depend on the data.
+    /// The dialect's function names. They are computed once, because they do not depend on the
+    /// data.
     var vocabulary: Vocabulary {
         switch self {
         case .consulTemplate: Self.consulTemplateVocabulary

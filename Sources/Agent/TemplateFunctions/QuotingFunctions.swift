@@ -1,7 +1,7 @@
 import GoTemplate
 
-/// Functions for values that strangers may have written. Neither tool has them; both dialects do. The
-/// quotation marks come with the value.
+/// Quoting functions for untrusted values. They are extensions, available in both dialects. Their
+/// results include the quotation marks.
 enum QuotingFunctions {
     private static func escaped(_ text: [UInt8], _ escapes: (UInt8) -> String?) -> [UInt8] {
         text.flatMap { byte in escapes(byte).map { Array($0.utf8) } ?? [byte] }
@@ -11,16 +11,16 @@ enum QuotingFunctions {
         .text([mark] + text + [mark])
     }
 
-    /// No program sees more of a text than what stands before a zero byte.
+    /// Rejects a NUL byte, at which other programs would truncate the string.
     private static func checkZeros(_ text: [UInt8]) throws(Failure) {
         guard !text.contains(0) else {
-            throw Failure("the text has a zero byte, which nothing can quote")
+            throw Failure("the string contains a NUL byte, which cannot be quoted")
         }
     }
 
     static var functions: FunctionTable {
         [
-            // Between single marks nothing has a meaning but the mark itself.
+            // Within single quotes, only the single quote itself is special.
             "quoteShell": Function(.any) { call in
                 let text = call.arguments[0].printed(call.meter)
                 try checkZeros(text)
@@ -31,7 +31,7 @@ enum QuotingFunctions {
                 try checkZeros(text)
                 guard !text.contains(UInt8(ascii: "$")) else {
                     throw Failure(
-                        "the text has a $, which nginx always takes for a variable; replace it first"
+                        "the string contains $, which nginx always expands as a variable; replace it first"
                     )
                 }
                 return quoted(
@@ -39,7 +39,7 @@ enum QuotingFunctions {
                         byte == 0x22 || byte == 0x5c ? "\\" + String(UnicodeScalar(byte)) : nil
                     }, mark: 0x22)
             },
-            // Unlike toJSON, it makes a text of everything.
+            // Unlike `toJSON`, this always produces a JSON string.
             "quoteJSON": Function(.any) { call in
                 .text(
                     try JSONWriter.text(

@@ -1,22 +1,22 @@
 import GoTemplate
 
-/// A file that a template writes besides its own output. The caller puts it in place.
+/// An additional file that a template writes with `writeToFile`. The caller installs it.
 public struct WrittenFile: Sendable, Equatable {
-    /// Where it belongs.
+    /// The destination path.
     public let path: String
-    /// Its owner's name or number; empty for the caller's own.
+    /// The owner's name or UID; empty for the caller's user.
     public let user: String
-    /// Its group's name or number; empty for the caller's own.
+    /// The group's name or GID; empty for the caller's group.
     public let group: String
-    /// As in `chmod`.
+    /// The permission bits, as in `chmod`.
     public let mode: UInt32
-    /// What to write.
+    /// The bytes to write.
     public let contents: [UInt8]
-    /// Whether to write behind what is there.
+    /// Whether to append to an existing file.
     public let appends: Bool
 }
 
-/// What the functions of one rendering share.
+/// The state that the functions of one rendering share.
 final class Session {
     let data: any TemplateData
     let scratch = Scratch()
@@ -29,18 +29,18 @@ final class Session {
         fileBytes += file.contents.count
         guard fileBytes <= meter.limits.outputBytes else {
             throw Failure(
-                "the files are longer than \(public: meter.limits.outputBytes) bytes; write less",
+                "the files from writeToFile are longer than \(public: meter.limits.outputBytes) bytes; write less",
                 isLimit: true)
         }
         files.append(file)
     }
 }
 
-/// Functions by the names that templates call them by.
+/// Template functions by name.
 typealias FunctionTable = [String: Function]
 
 extension FunctionTable {
-    /// Several tables as one; no name stands in two of them.
+    /// Merges tables, whose names must be distinct.
     init(joining tables: [FunctionTable]) {
         self = [:]
         for table in tables {
@@ -48,7 +48,7 @@ extension FunctionTable {
         }
     }
 
-    /// The same functions by longer names.
+    /// The same functions with a prefix on each name.
     func withPrefix(_ prefix: String) -> FunctionTable {
         FunctionTable(uniqueKeysWithValues: map { (prefix + $0.key, $0.value) })
     }

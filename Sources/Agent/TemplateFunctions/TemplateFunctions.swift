@@ -1,22 +1,23 @@
-//  TemplateFunctions: the functions of consul-template and confd, over data that the caller has.
+// TemplateFunctions: the functions of consul-template and confd, over data that the caller
+// supplies.
 //
-//  What it promises
-//  - A template file of either tool renders to the same bytes. The tests compare with what both of
-//    them wrote.
-//  - Nothing is rendered from data that isn't there yet: the template waits, and says for what.
-//  - No I/O. Keys, services, files, the clock and all else come through `TemplateData`; files that a
-//    template writes are handed to the caller.
-//  - Regular expressions take time that grows with text and expression, never faster.
+// Guarantees:
+// - A template for either tool renders to the same bytes as in that tool. The tests compare with
+//   recorded output of both.
+// - Nothing is rendered from incomplete data: the template waits, and reports what is missing.
+// - It performs no I/O. Keys, services, files and the clock are read through `TemplateData`, and
+//   files that a template writes are returned to the caller.
+// - Regular expressions match in time linear in the sizes of the input and the pattern.
 //
-//  What it doesn't do
-//  - Functions of other products (Vault, Nomad, Consul's mesh) and those that run programs are refused
-//    by their names when a template is read.
-//  - Messages of functions are its own. Those of the language are Go's.
+// Differences:
+// - Functions for other products (Vault, Nomad, Consul's service mesh) and those that run programs
+//   are rejected by name when a template is parsed.
+// - Error messages of functions are Martlet's own. Those of the template language are Go's.
 
 import GoTemplate
 
-/// A file's template in the dialect of one of the two tools. The same name often means another thing in
-/// the other one, so nobody can guess which it is.
+/// A template in the dialect of consul-template or confd. The caller must choose the dialect,
+/// because many function names have a different meaning in each.
 public struct ConfigurationTemplate: Sendable {
     /// The tool that the template was written for.
     public enum Dialect: String, Sendable, CaseIterable {
@@ -28,11 +29,11 @@ public struct ConfigurationTemplate: Sendable {
     /// The dialect that it was parsed in.
     public let dialect: Dialect
 
-    /// Reads a template.
+    /// Parses a template.
     ///
     /// - Parameters:
-    ///   - name: what messages call it, such as its path.
-    ///   - failsOnMissingKey: whether it is an error to ask a map for a key that it doesn't have.
+    ///   - name: the template's name in error messages, such as its path.
+    ///   - failsOnMissingKey: whether looking up a missing map key is an error.
     public init(
         _ text: [UInt8], name: String, dialect: Dialect, delimiters: Delimiters = Delimiters(),
         failsOnMissingKey: Bool = false
@@ -50,20 +51,20 @@ public struct ConfigurationTemplate: Sendable {
             refusals: dialect.vocabulary.refusals)
     }
 
-    /// All calls of functions that stand in the template, whether they will run or not. Those with
-    /// constant arguments say what it will ask for.
+    /// All function calls in the template, whether or not they would be executed. Those with
+    /// constant arguments show what data it reads.
     public var calls: [FunctionCall] { template.calls }
 
-    /// What comes of a template.
+    /// The result of rendering.
     public enum Rendering: Sendable, Equatable {
         /// The file's contents, and other files that the template writes.
         case complete([UInt8], files: [WrittenFile])
-        /// Nothing yet, because these calls have no result yet. There may be more of them once these
-        /// have one.
+        /// No output, because these calls are waiting for data. More calls may wait once these have
+        /// their results.
         case waiting([WaitingCall])
     }
 
-    /// Renders it with what the data says now.
+    /// Renders the template from the current data.
     public func render(
         with data: any TemplateData, limits: RenderLimits = RenderLimits()
     ) throws(TemplateError) -> Rendering {

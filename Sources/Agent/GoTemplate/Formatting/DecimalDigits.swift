@@ -1,8 +1,8 @@
 /// The decimal digits of a floating-point number: 0.d₁d₂d₃… × 10^point.
 struct DecimalDigits {
-    /// Each 0 to 9; neither the first nor the last is 0.
+    /// Digit values from 0 to 9, without leading or trailing zeros.
     private(set) var digits: [UInt8]
-    /// Digits in front of the decimal point.
+    /// The position of the decimal point within `digits`.
     private(set) var point: Int
 
     private init(digits: [UInt8], point: Int) {
@@ -17,7 +17,7 @@ struct DecimalDigits {
         if digits.isEmpty { point = 0 }
     }
 
-    /// As few digits as tell the number from its neighbours. That is what Swift prints, too.
+    /// The shortest digits that uniquely identify the number, which is also what Swift prints.
     init(shortest value: Double) {
         var digits: [UInt8] = []
         var point: Int?
@@ -36,7 +36,8 @@ struct DecimalDigits {
         self.init(digits: digits, point: (point ?? digits.count) + exponent)
     }
 
-    /// All digits: a binary fraction always ends in decimal, after up to 767 of them.
+    /// The exact digits. Every binary fraction has a finite decimal expansion, of at most 767
+    /// digits.
     init(exact value: Double) {
         guard value != 0 else {
             self.init(digits: [], point: 0)
@@ -49,7 +50,7 @@ struct DecimalDigits {
             number.append(UInt32(limb))
         }
         let exponent = (isNormal ? Int(value.exponentBitPattern) : 1) - 1_075
-        // Below one, 2^-n is 5^n / 10^n.
+        // For a negative exponent, 2^-n is 5^n / 10^n.
         let factor: UInt64 = exponent < 0 ? 5 : 2
         for _ in 0..<abs(exponent) { Self.multiply(&number, by: factor) }
         var digits: [UInt8] = []
@@ -60,7 +61,7 @@ struct DecimalDigits {
         self.init(digits: digits, point: digits.count + min(0, exponent))
     }
 
-    /// Nine digits in each limb, the lowest first.
+    /// Multiplies a big integer that has nine digits per limb, least significant limb first.
     private static func multiply(_ number: inout [UInt32], by factor: UInt64) {
         var carry: UInt64 = 0
         for index in number.indices {
@@ -71,7 +72,7 @@ struct DecimalDigits {
         if carry > 0 { number.append(UInt32(carry)) }
     }
 
-    /// Keeps so many digits; a half goes to the even neighbour.
+    /// Rounds to `count` digits, with ties to even.
     mutating func round(to count: Int) {
         guard count >= 0 else {
             digits = []

@@ -1,8 +1,8 @@
 import TextDecoding
 
-/// Texts for places where some characters have a meaning.
+/// The escaping functions `html`, `urlquery` and `js`.
 enum Escaping {
-    /// For a page's text and the values of its attributes.
+    /// Escapes HTML text and attribute values.
     static func html(_ text: [UInt8], _ maxBytes: Int) -> [UInt8] {
         replace(text, maxBytes) { byte in
             switch byte {
@@ -17,7 +17,7 @@ enum Escaping {
         }
     }
 
-    /// For the query of an address.
+    /// Escapes a URL query component.
     static func query(_ text: [UInt8], _ maxBytes: Int) -> [UInt8] {
         replace(text, maxBytes) { byte in
             switch byte {
@@ -45,7 +45,7 @@ enum Escaping {
         return out.bytes
     }
 
-    /// For a text within a script.
+    /// Escapes the contents of a JavaScript string.
     static func script(_ text: [UInt8], _ maxBytes: Int) -> [UInt8] {
         var out = BoundedText(maxBytes: maxBytes)
         for character in Characters(text) {

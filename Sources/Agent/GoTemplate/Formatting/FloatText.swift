@@ -1,7 +1,7 @@
-/// Floating-point numbers as Go writes them.
+/// Formats floating-point numbers as Go does.
 package enum FloatText {
-    /// A number in the shape that a letter of `printf` asks for: e, E, f, g, G, x, X or b. Without a
-    /// precision it has as few digits as tell it from its neighbours.
+    /// Formats a number for a `printf` verb: e, E, f, g, G, x, X or b. Without a precision, it uses
+    /// the shortest digits that uniquely identify the number.
     package static func text(
         _ value: Double, shape: UnicodeScalar = "g", precision: Int? = nil
     ) -> String {
@@ -74,7 +74,7 @@ package enum FloatText {
         return text + "e" + signed(exponent)
     }
 
-    /// At least two digits.
+    /// Formats an exponent with a sign and at least two digits.
     private static func signed(_ exponent: Int) -> String {
         (exponent < 0 ? "-" : "+") + String(abs(exponent), digits: 2)
     }
@@ -85,7 +85,7 @@ package enum FloatText {
             wanted.map { wanted in rounded(value) { _ in wanted } }
             ?? DecimalDigits(shortest: value)
         let count = digits.digits.count
-        // From where on an exponent is written; the shortest form has it from a million on.
+        // The exponent from which scientific notation is used: 6 if no precision is given.
         var bound = wanted ?? 6
         if wanted != nil, bound > count, count >= digits.point { bound = count }
         let exponent = digits.point - 1
@@ -95,14 +95,14 @@ package enum FloatText {
         return fixed(digits, precision: max(0, count - digits.point))
     }
 
-    /// `0x1.8p+01`.
+    /// Formats a number such as `0x1.8p+01`.
     private static func hexadecimal(_ value: Double, precision: Int?) -> String {
         guard value != 0 else {
             let zeros = String(repeating: "0", count: precision ?? 0)
             return "0x0" + (zeros.isEmpty ? "" : "." + zeros) + "p+00"
         }
         var exponent = Int(value.exponent)
-        // One bit in front of the point and 52 behind it.
+        // One bit before the binary point and 52 after it.
         var bits = value.significand.significandBitPattern | 1 << 52
         if let precision, precision < 13 {
             let dropped = UInt64(52 - 4 * precision)

@@ -1,7 +1,7 @@
 import TextDecoding
 
 extension Formatter {
-    /// Writes a value that isn't part of another one.
+    /// Writes a top-level value.
     mutating func write(_ value: Value, verb: UnicodeScalar) {
         guard let type = value.type else {
             return verb == "v" || verb == "T" ? pad("<nil>") : remark(value, verb)
@@ -13,7 +13,7 @@ extension Formatter {
         }
     }
 
-    /// Says in the text that the verb doesn't suit the value.
+    /// Writes Go's `%!verb(type=value)` marker for a verb that does not apply to the value.
     private mutating func remark(_ value: Value, _ verb: UnicodeScalar) {
         isRemark = true
         defer { isRemark = false }
@@ -27,9 +27,10 @@ extension Formatter {
         out.append(")")
     }
 
-    /// Writes a value that stands so many levels deep in another one.
+    /// Writes a value at a nesting depth.
     mutating func write(_ value: Value, verb: UnicodeScalar, depth: Int) {
-        // A value that stands in itself many times over would take forever even without room.
+        // Stop at the limit: a value with heavily shared elements would take exponential time even
+        // without output.
         guard !out.isFull else { return }
         switch value {
         case .null:
@@ -103,9 +104,9 @@ extension Formatter {
         out.append("}")
     }
 
-    // MARK: - Texts
+    // MARK: - Strings
 
-    /// Fills up to the width, which counts characters.
+    /// Pads to the width, which is measured in characters.
     private mutating func pad(_ text: some Collection<UInt8>) {
         guard let width = flags.width, width > 0 else { return out.append(text) }
         let room = width - Characters(Array(text)).reduce(0) { count, _ in count + 1 }
@@ -121,7 +122,7 @@ extension Formatter {
         out.append(repeating: isZero ? UInt8(ascii: "0") : 0x20, count: count)
     }
 
-    /// Numbers bring their own zeros.
+    /// Ignores the `0` flag, because number formatting has already added its zeros.
     private mutating func padWithSpaces(_ text: some Collection<UInt8>) {
         let isZero = flags.zero
         flags.zero = false
@@ -200,7 +201,7 @@ extension Formatter {
         var least = 0
         if let precision = flags.precision {
             least = precision
-            // Nothing at all stands for zero without digits.
+            // As in Go, zero with a precision of 0 prints no digits.
             if precision == 0, magnitude == 0 { return padWithSpaces([]) }
         } else if flags.zero, !flags.minus, let width = flags.width {
             least = width - (isNegative || flags.plus || flags.space ? 1 : 0)
@@ -257,7 +258,7 @@ extension Formatter {
         pad((isSigned ? [sign] : []) + digits)
     }
 
-    /// `%#g` keeps the point and the zeros behind it.
+    /// `%#g` keeps the decimal point and trailing zeros.
     private static func withPoint(
         _ text: [UInt8], _ verb: UnicodeScalar, _ precision: Int?
     ) -> [UInt8] {

@@ -1,39 +1,39 @@
 import TextDecoding
 
-/// Writes values as Go's `fmt` does: what `print`, `println` and `printf` do, and how a template
-/// prints anything. A verb that doesn't suit its value leaves a remark in the text, never an error.
+/// Formats values as Go's `fmt` does, for `print`, `println`, `printf` and template output. A verb
+/// that does not apply to its value produces a `%!verb(…)` marker, never an error.
 package struct Formatter {
-    /// What stands between a `%` and its verb.
+    /// The flags, width and precision between a `%` and its verb.
     struct Flags {
         var plus = false
         var minus = false
         var sharp = false
         var space = false
         var zero = false
-        /// `%+v` and `%#v`, which say more of structures.
+        /// `%+v` and `%#v`, which add field names and types.
         var plusV = false
         var sharpV = false
         var width: Int?
         var precision: Int?
     }
 
-    /// Larger widths and precisions are taken for mistakes.
+    /// Larger widths and precisions are treated as errors.
     static let maxWidth = 1_000_000
-    /// Bytes of a value that a message repeats.
+    /// The maximum size of a value that an error message quotes.
     static let maxMessageBytes = 1_000
 
     var out: BoundedText
     var flags = Flags()
-    /// Whether a remark is being written, in which values stand as `%v` shows them.
+    /// Whether a bad-verb marker is being written, in which values are formatted with `%v`.
     var isRemark = false
 
-    /// Writes up to so many bytes, and one more if there was more.
+    /// Creates a formatter whose output stops one byte above `maxBytes`.
     package init(maxBytes: Int) { out = BoundedText(maxBytes: maxBytes) }
 
-    /// What was written.
     package var bytes: [UInt8] { out.bytes }
 
-    /// What a template prints for a value. It looks through pointers, so no `&` comes first.
+    /// The text that a template prints for a value. Pointers are dereferenced, so there is no
+    /// leading `&`.
     package static func text(of value: Value, maxBytes: Int) -> [UInt8] {
         switch value {
         case .text(let text): return text
@@ -45,14 +45,14 @@ package struct Formatter {
         }
     }
 
-    /// A value in an error message.
+    /// Formats a value for an error message.
     package static func message(_ value: Value, verb: UnicodeScalar = "v") -> String {
         var formatter = Formatter(maxBytes: maxMessageBytes)
         formatter.write(value, verb: verb)
         return String(decoding: formatter.bytes, as: UTF8.self)
     }
 
-    /// `print`: a space between two values unless one of them is a text.
+    /// `print`: adds a space between two values unless one of them is a string.
     package mutating func print(_ values: [Value]) {
         var wasText = true
         for (place, value) in values.enumerated() {
@@ -64,7 +64,7 @@ package struct Formatter {
         }
     }
 
-    /// `println`: a space between any two values, and a line's end.
+    /// `println`: adds a space between all values, and a newline.
     mutating func printLine(_ values: [Value]) {
         for (place, value) in values.enumerated() {
             if place > 0 { out.append(byte: 0x20) }
@@ -75,25 +75,26 @@ package struct Formatter {
 
     // MARK: - printf
 
-    /// The way through a format and its arguments.
+    /// The cursor in a format string and its arguments.
     private struct Directive {
         let format: [UInt8]
         let arguments: [Value]
         var place = 0
         var argument = 0
-        /// Whether an argument was named by its number: then nobody can say which are spare.
+        /// Whether an explicit argument index was used, which disables the check for extra
+        /// arguments.
         var isReordered = false
         var isGood = true
-        /// Whether `[3]` stands directly before.
+        /// Whether an argument index such as `[3]` directly precedes the cursor.
         var isBehindNumber = false
 
         var next: UInt8? { place < format.count ? format[place] : nil }
 
-        /// Takes a decimal number.
+        /// Consumes a decimal number.
         mutating func takeNumber() -> Int? {
             var value: Int?
             while let digit = next, digit >= 0x30, digit <= 0x39 {
-                // Go then reads no further, and misses a verb.
+                // On overflow, Go skips the rest of the format and reports a missing verb.
                 if let value, value > Formatter.maxWidth {
                     place = format.count
                     return nil
@@ -104,7 +105,7 @@ package struct Formatter {
             return value
         }
 
-        /// Takes `[3]`, which says which argument comes next.
+        /// Consumes an index such as `[3]`, which selects the next argument.
         mutating func takeArgumentNumber() {
             isBehindNumber = false
             guard next == UInt8(ascii: "[") else { return }
@@ -129,7 +130,7 @@ package struct Formatter {
             }
         }
 
-        /// Takes the argument that a `*` stands for.
+        /// Consumes a `*` and the argument that supplies its value.
         mutating func takeStar() -> Int? {
             place += 1
             isBehindNumber = false
@@ -145,7 +146,7 @@ package struct Formatter {
         }
     }
 
-    /// `printf`.
+    /// Implements `printf`.
     package mutating func format(_ format: [UInt8], _ arguments: [Value]) {
         var directive = Directive(format: format, arguments: arguments)
         while directive.place < format.count, !out.isFull {

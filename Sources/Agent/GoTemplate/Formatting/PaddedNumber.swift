@@ -1,5 +1,5 @@
 extension String {
-    /// A number with at least so many digits: zeros fill it up.
+    /// Formats a number, zero-padded to at least `digits` digits.
     package init(
         _ number: some BinaryInteger, radix: Int = 10, digits: Int, uppercase: Bool = false
     ) {

@@ -1,8 +1,8 @@
 import TextDecoding
 
-/// Texts between quotation marks, as Go writes and reads them.
+/// Quotes and unquotes Go string literals.
 package enum Quoting {
-    /// A text as it would stand in a program. With `isASCII` everything else is escaped.
+    /// Quotes bytes as a Go string literal. With `isASCII`, all non-ASCII characters are escaped.
     package static func quote(_ text: [UInt8], isASCII: Bool = false) -> [UInt8] {
         let mark = UInt8(ascii: "\"")
         var out = [mark]
@@ -19,12 +19,12 @@ package enum Quoting {
         return out + [mark]
     }
 
-    /// The same as a text, for messages.
+    /// Quotes a string for a message.
     package static func quote(_ text: String) -> String {
         String(decoding: quote(Array(text.utf8)), as: UTF8.self)
     }
 
-    /// A character as it would stand in a program.
+    /// Quotes a character as a Go rune literal.
     static func quote(_ scalar: UnicodeScalar, isASCII: Bool) -> [UInt8] {
         let mark = UInt8(ascii: "'")
         var out = [mark]
@@ -32,7 +32,7 @@ package enum Quoting {
         return out + [mark]
     }
 
-    /// `U+002D '-'`, for messages.
+    /// Describes a character for a message, as in `U+002D '-'`.
     static func name(_ scalar: UnicodeScalar) -> String {
         let number = "U+\(String(scalar.value, radix: 16, digits: 4, uppercase: true))"
         return scalar.isPrintable ? "\(number) '\(scalar)'" : number
@@ -63,8 +63,7 @@ package enum Quoting {
         }
     }
 
-    /// What a text between quotation marks or backquotes stands for; nil if there is something wrong
-    /// with it.
+    /// The value of a double-quoted or backquoted literal; nil if it is invalid.
     static func unquote(_ quoted: [UInt8]) -> [UInt8]? {
         guard quoted.count >= 2, let mark = quoted.first, quoted.last == mark else { return nil }
         let inner = Array(quoted[1..<quoted.count - 1])
@@ -78,7 +77,7 @@ package enum Quoting {
         return text
     }
 
-    /// The number of the one character between single quotation marks.
+    /// The code point of a rune literal.
     static func character(_ quoted: [UInt8]) throws(Failure) -> UInt32 {
         let inner = Array(quoted.dropFirst().dropLast())
         var place = 0
@@ -91,7 +90,7 @@ package enum Quoting {
         return piece.number
     }
 
-    /// A character or what an escape stands for.
+    /// Decodes one character or escape sequence.
     private static func piece(
         of text: [UInt8], at place: inout Int, mark: UInt8
     ) -> (bytes: [UInt8], number: UInt32)? {

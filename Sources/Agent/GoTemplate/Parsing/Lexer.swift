@@ -1,24 +1,24 @@
 import TextDecoding
 
-/// Cuts a template into tokens.
+/// Splits a template into tokens.
 struct Lexer {
     private let source: SourceText
     private let bytes: [UInt8]
     private let left: [UInt8]
     private let right: [UInt8]
-    /// Words that are a function's name here, though they are keywords otherwise.
+    /// Keywords that are treated as identifiers, because a function has that name.
     private let functionWords: Set<String>
 
     private var place = 0
-    /// Where the token begins that is being read.
+    /// The offset of the current token.
     private var start = 0
     private var line = 1
-    /// Up to where lines are counted.
+    /// The offset up to which `line` has been computed.
     private var counted = 0
     private var openParentheses = 0
     private var tokens: [Token] = []
 
-    /// All tokens of a template; the last one is an end, perhaps behind a fault.
+    /// All tokens of a template. The last is `end`, which may follow an error token.
     static func tokens(of source: SourceText, isFunction: (String) -> Bool) -> [Token] {
         var lexer = Lexer(source, functionWords: Set(["break", "continue"].filter(isFunction)))
         lexer.readText()
@@ -35,7 +35,7 @@ struct Lexer {
         right = Array(source.delimiters.right.utf8)
     }
 
-    // MARK: - Places
+    // MARK: - Scanning
 
     private mutating func emit(_ kind: Token.Kind) {
         line += bytes[counted..<start].count { $0 == 0x0a }
@@ -44,7 +44,7 @@ struct Lexer {
         start = place
     }
 
-    /// Whether there is more to read behind a fault: never.
+    /// Emits an error token, and returns false to stop lexing.
     private mutating func fail(_ reason: String) -> Bool {
         emit(.fault(reason))
         return false
@@ -74,12 +74,13 @@ struct Lexer {
 
     private func byte(at place: Int) -> UInt8? { place < bytes.count ? bytes[place] : nil }
 
-    /// `- ` behind a left delimiter.
+    /// Whether the trim marker `- ` follows a left delimiter.
     private func hasLeftTrim(at place: Int) -> Bool {
         byte(at: place) == UInt8(ascii: "-") && isSpace(at: place + 1)
     }
 
-    /// The length of the right delimiter with ` -` before it; nil if it isn't there.
+    /// The length of the trim marker ` -` plus the right delimiter; nil if they are not at the
+    /// cursor.
     private var rightTrimLength: Int? {
         isSpace(at: place) && byte(at: place + 1) == UInt8(ascii: "-")
             && has(right, at: place + 2) ? right.count + 2 : nil
@@ -152,7 +153,7 @@ struct Lexer {
 
     // MARK: - Within an action
 
-    /// Reads a token; false behind a fault.
+    /// Reads a token; returns false after an error.
     private mutating func readToken() -> Bool {
         guard let first = byte(at: place) else { return fail("unclosed action") }
         if isSpace(at: place) {
@@ -204,7 +205,7 @@ struct Lexer {
 
     private mutating func readSpace() {
         while isSpace(at: place) {
-            // The last one may belong to the right delimiter.
+            // The last space may belong to the right delimiter's trim marker.
             if rightTrimLength != nil { break }
             place += 1
         }
@@ -229,7 +230,7 @@ struct Lexer {
         fail("bad character \(Quoting.name(DecodedCharacter(bytes, at: place).scalar))")
     }
 
-    /// A field, a variable, or a dot.
+    /// Reads a field, a variable or a dot.
     private mutating func readName(_ kind: Token.Kind) -> Bool {
         guard !atTerminator else {
             emit(kind == .field ? .dot : kind)
@@ -300,7 +301,7 @@ struct Lexer {
         return true
     }
 
-    /// Passes over what looks like a number; false if a letter follows that can't.
+    /// Skips a number; returns false if an invalid character follows it.
     private mutating func passNumber() -> Bool {
         _ = pass("+-")
         var digits = "0123456789_"

@@ -1,12 +1,12 @@
-/// A number in a template. It has no type yet: what it is depends on who takes it.
+/// An untyped numeric constant, whose type depends on the parameter that receives it.
 struct NumberLiteral: Sendable {
-    /// As it is written.
+    /// The source text.
     let text: String
     private(set) var signed: Int64?
     private(set) var unsigned: UInt64?
     private(set) var float: Double?
 
-    /// A character between quotation marks.
+    /// Parses a rune literal.
     init(character token: [UInt8]) throws(Failure) {
         text = String(decoding: token, as: UTF8.self)
         let number = try Quoting.character(token)
@@ -15,7 +15,7 @@ struct NumberLiteral: Sendable {
         float = Double(number)
     }
 
-    /// Reads a number as Go's own programs write them.
+    /// Parses a number in Go's syntax.
     init(_ text: String) throws(Failure) {
         self.text = text
         let integer = Self.integer(text)
@@ -46,7 +46,7 @@ struct NumberLiteral: Sendable {
         }
     }
 
-    /// Whether it is a floating-point number where anything may stand.
+    /// Whether the constant's default type is floating-point.
     var isFloat: Bool {
         guard text.first != "'" else { return false }
         let isHexadecimal = text.hasPrefix("0x") || text.hasPrefix("0X")
@@ -78,14 +78,14 @@ struct NumberLiteral: Sendable {
         let unsigned = text.drop { $0 == "+" || $0 == "-" }
         guard areUnderscoresRight(unsigned) else { return nil }
         let isHexadecimal = unsigned.prefix(2).lowercased() == "0x"
-        // A hexadecimal fraction needs its exponent.
+        // A hexadecimal float requires an exponent.
         guard !isHexadecimal || unsigned.contains(where: { "pP".contains($0) }) else { return nil }
         guard !unsigned.lowercased().contains("i") else { return nil }
         let value = Double(text.filter { $0 != "_" })
         return value?.isFinite == true ? value : nil
     }
 
-    /// An underscore stands between digits, or between a prefix and a digit.
+    /// An underscore is valid only between digits, or between a base prefix and a digit.
     private static func areUnderscoresRight(_ text: Substring) -> Bool {
         guard text.contains("_") else { return true }
         var rest = text

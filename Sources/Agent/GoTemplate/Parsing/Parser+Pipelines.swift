@@ -1,5 +1,5 @@
 extension Parser {
-    /// Commands up to a delimiter or parenthesis, which is taken, too.
+    /// Parses commands up to and including the closing delimiter or parenthesis.
     mutating func parsePipeline(
         _ context: String, until end: Token.Kind
     ) throws(TemplateError) -> Pipeline {
@@ -29,7 +29,7 @@ extension Parser {
             variables: variables, isAssignment: isAssignment, commands, at: place)
     }
 
-    /// Variables before a `:=` or `=`; none if the pipeline begins with a value.
+    /// Parses the variables before `:=` or `=`; there are none if the pipeline begins with a value.
     private mutating func parseVariables(
         _ context: String
     ) throws(TemplateError) -> (names: [String], isAssignment: Bool) {
@@ -66,7 +66,7 @@ extension Parser {
     private mutating func declare(_ name: String) throws(TemplateError) {
         guard scope.variables.count < Self.maxVariables else {
             throw failure(
-                "more than \(Self.maxVariables) variables are open; assign to old ones with =",
+                "more than \(Self.maxVariables) variables are in scope; reuse existing ones with =",
                 isLimit: true)
         }
         scope.variables.append(name)
@@ -92,7 +92,7 @@ extension Parser {
         return Command(arguments, at: place)
     }
 
-    /// A term with the fields that follow it.
+    /// Parses a term and the fields that follow it.
     private mutating func parseArgument() throws(TemplateError) -> Expression? {
         guard let term = try parseTerm() else { return nil }
         guard peek().kind == .field else { return term }

@@ -1,8 +1,8 @@
 extension Parser {
-    /// What ends a list of statements.
+    /// The action that terminates a list of statements.
     enum Stop {
         case end
-        /// With the keyword that follows directly, which isn't taken yet.
+        /// `else`, with the unconsumed keyword that follows it, as in `else if`.
         case otherwise(Token.Keyword?)
     }
 
@@ -20,7 +20,7 @@ extension Parser {
         case stop(Stop)
     }
 
-    /// Statements up to an `end` or `else`.
+    /// Parses statements up to an `end` or `else`.
     mutating func parseBody() throws(TemplateError) -> ([Statement], Stop) {
         var statements: [Statement] = []
         while peekNonSpace().kind != .end {
@@ -87,7 +87,7 @@ extension Parser {
         return .otherwise(nil)
     }
 
-    /// `if`, `with` and `range`, up to their `end`.
+    /// Parses `if`, `with` or `range`, up to its `end`.
     private mutating func parseControl(
         _ keyword: Token.Keyword
     ) throws(TemplateError) -> Statement {
@@ -95,7 +95,7 @@ extension Parser {
         defer { scope.variables.removeSubrange(variableCount...) }
         var arms: [Statement.Arm] = []
         var otherwise: [Statement]?
-        // A loop, so that a long row of `else if` isn't a deep one.
+        // Iterate, so that a long `else if` chain does not add nesting depth.
         reading: while true {
             let pipeline = try parsePipeline(keyword.rawValue, until: .rightDelimiter)
             if keyword == .range { scope.rangeDepth += 1 }
@@ -129,7 +129,7 @@ extension Parser {
             TemplateCall(name, data: data, at: place, delimiters: source.delimiters))
     }
 
-    /// A definition and its call in one.
+    /// Parses `block`, which defines a template and invokes it.
     private mutating func parseBlock() throws(TemplateError) -> Statement {
         let context = "block clause"
         let place = peekNonSpace().range.lowerBound

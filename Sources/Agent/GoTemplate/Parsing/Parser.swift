@@ -1,34 +1,34 @@
-/// Makes a template's definitions of its tokens.
+/// Parses a template's tokens into its named definitions.
 struct Parser {
-    /// Blocks, parentheses and definitions that may stand in each other. Each takes a piece of the
-    /// stack, here and when the template runs.
+    /// The maximum nesting of blocks, parentheses and definitions. Each level uses stack space,
+    /// both in parsing and in rendering.
     static let maxDepth = 100
-    /// Variables that may be open at once.
+    /// The maximum number of variables in scope.
     static let maxVariables = 1_000
-    /// Bytes of a template.
+    /// The maximum size of a template.
     static let maxBytes = 4 << 20
 
     let source: SourceText
     private let tokens: [Token]
     private let functions: Set<String>
     private let refusals: [String: String]
-    /// The token that comes next.
+    /// The index of the next token.
     private var next = 0
-    /// The last token that anybody has looked at: its line stands in messages.
+    /// The index of the furthest token examined, whose line appears in error messages.
     private var furthest = 0
     private(set) var depth = 0
     private(set) var definitions: [[UInt8]: [Statement]] = [:]
 
-    /// What a definition doesn't share with the one around it.
+    /// The state that a nested definition does not inherit.
     struct Scope {
         var variables = ["$"]
         var rangeDepth = 0
-        /// Where the action begins that is being read.
+        /// The line on which the current action begins.
         var actionLine: Int?
     }
     var scope = Scope()
 
-    /// All definitions of a template, itself among them.
+    /// All definitions of a template, including the top-level one.
     static func definitions(
         of source: SourceText, functions: Set<String>, refusals: [String: String]
     ) throws(TemplateError) -> [[UInt8]: [Statement]] {
@@ -52,7 +52,7 @@ struct Parser {
 
     // MARK: - Tokens
 
-    /// Takes the next token; behind the end it comes again and again.
+    /// Consumes the next token. At the end of the input, it keeps returning `end`.
     mutating func take() -> Token {
         let index = min(next, tokens.count - 1)
         next = index + 1
@@ -75,7 +75,7 @@ struct Parser {
         }
     }
 
-    /// The next token that isn't space; the space before it is gone.
+    /// Consumes whitespace, and returns the next token without consuming it.
     mutating func peekNonSpace() -> Token {
         let token = takeNonSpace()
         stepBack()
@@ -109,14 +109,14 @@ struct Parser {
         throw failure("function \(Quoting.quote(name)) not defined\(reason)")
     }
 
-    /// Reads something that may stand in others of its kind.
+    /// Parses a nested construct, enforcing `maxDepth`.
     mutating func nest<Result>(
         _ read: (inout Parser) throws(TemplateError) -> Result
     ) throws(TemplateError) -> Result {
         guard depth < Self.maxDepth else {
             throw failure(
-                "blocks and parentheses may stand \(Self.maxDepth) deep in each other; "
-                    + "put a part into a template of its own", isLimit: true)
+                "blocks and parentheses are nested more than \(Self.maxDepth) levels deep; "
+                    + "move a part into a separate template", isLimit: true)
         }
         depth += 1
         defer { depth -= 1 }
@@ -152,7 +152,7 @@ struct Parser {
         try define(name, try parseOwnBody(context))
     }
 
-    /// The body of a definition, which sees nothing of what is around it.
+    /// Parses the body of a definition in a new scope.
     mutating func parseOwnBody(_ context: String) throws(TemplateError) -> [Statement] {
         let outer = scope
         scope = Scope()
@@ -173,7 +173,7 @@ struct Parser {
         definitions[name] = body
     }
 
-    /// The name of a template, which is a literal.
+    /// Parses a template name, which must be a string literal.
     mutating func parseName(_ context: String) throws(TemplateError) -> [UInt8] {
         let token = takeNonSpace()
         guard token.kind == .quotedText || token.kind == .rawText else {

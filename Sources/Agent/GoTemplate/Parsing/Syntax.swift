@@ -1,21 +1,21 @@
 import TextDecoding
 
-/// A part of a template that a message can point at.
+/// A syntax node that an error message can refer to.
 protocol Node: AnyObject, Sendable {
-    /// Bytes in front of it, by Go's count: a chain of fields begins at its second one.
+    /// The byte offset as Go reports it: a chain of fields begins at its second field.
     var place: Int { get }
-    /// The part as Go writes it, whatever the spaces were.
+    /// The node in Go's canonical form, with normalized whitespace.
     var text: [UInt8] { get }
 }
 
-/// One argument: a literal, a name with its fields, or something between parentheses.
+/// An operand: a literal, a name with its fields, or a parenthesized pipeline.
 final class Expression: Node {
     enum Kind: Sendable {
         case dot
         case null
         case bool(Bool)
         case number(NumberLiteral)
-        /// What it stands for, and how it is written.
+        /// A string literal's value and its source text.
         case text([UInt8], quoted: [UInt8])
         /// Fields of the dot.
         case fields([String])
@@ -52,9 +52,9 @@ final class Expression: Node {
     }
 }
 
-/// A function with its arguments, or a value alone.
+/// A function with its arguments, or a single value.
 final class Command: Node {
-    /// At least one.
+    /// Never empty.
     let arguments: [Expression]
     let place: Int
 
@@ -66,10 +66,11 @@ final class Command: Node {
     var text: [UInt8] { Array(arguments.map(\.text).joined(separator: [0x20])) }
 }
 
-/// Commands that hand their results on, and the variables that take the last one.
+/// Commands that each pass their result to the next, and the variables that receive the last
+/// result.
 final class Pipeline: Node {
     let variables: [String]
-    /// Whether the variables were there before.
+    /// Whether it assigns to existing variables (`=`) instead of declaring new ones (`:=`).
     let isAssignment: Bool
     let commands: [Command]
     let place: Int
@@ -105,7 +106,7 @@ final class Action: Node {
     }
 }
 
-/// `template`, and what `block` leaves where it stands.
+/// A `template` action, or the invocation that `block` generates.
 final class TemplateCall: Node {
     let name: [UInt8]
     let data: Pipeline?
@@ -125,7 +126,7 @@ final class TemplateCall: Node {
     }
 }
 
-/// What a template does, one thing after the other.
+/// A statement in a template's body.
 indirect enum Statement: Sendable {
     case text(ArraySlice<UInt8>)
     case action(Action)
@@ -143,7 +144,7 @@ indirect enum Statement: Sendable {
 }
 
 extension [Statement] {
-    /// Whether a definition of this may be replaced by another one.
+    /// Whether the body is only whitespace, so that another definition may replace it.
     var isBlank: Bool {
         allSatisfy { statement in
             guard case .text(let text) = statement else { return false }

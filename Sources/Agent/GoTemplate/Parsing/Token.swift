@@ -1,10 +1,10 @@
-/// The smallest pieces of a template that mean something.
+/// A lexical token of a template.
 struct Token {
     enum Kind: Equatable {
-        /// What stands outside the delimiters.
+        /// Literal text outside the delimiters.
         case text
         case leftDelimiter, rightDelimiter
-        /// Space within an action; it separates arguments.
+        /// Whitespace within an action, which separates arguments.
         case space
         case assign, declare, pipe, leftParenthesis, rightParenthesis
         case quotedText, rawText, character, number, complexNumber, bool
@@ -13,7 +13,7 @@ struct Token {
         /// Any other character.
         case other
         case end
-        /// What can't be read, with the reason.
+        /// A lexing error, with its message.
         case fault(String)
     }
 
@@ -24,19 +24,19 @@ struct Token {
     }
 
     var kind: Kind
-    /// Its bytes in the template.
+    /// The token's byte range in the source.
     var range: Range<Int>
-    /// Counted from one.
+    /// The 1-based line.
     var line: Int
 }
 
-/// A template's text, for tokens, nodes and messages.
+/// A template's source, which tokens, nodes and messages refer to.
 final class SourceText: Sendable {
-    /// What messages call the template.
+    /// The template's name in error messages.
     let name: String
     let bytes: [UInt8]
     let delimiters: Delimiters
-    /// Where each line begins, so that a place's line is found quickly.
+    /// The offset of each line, for a binary search by offset.
     private let lineStarts: [Int]
 
     init(name: String, bytes: [UInt8], delimiters: Delimiters) {
@@ -48,7 +48,7 @@ final class SourceText: Sendable {
 
     func text(_ token: Token) -> String { String(decoding: bytes[token.range], as: UTF8.self) }
 
-    /// What messages call a token.
+    /// Describes a token for an error message.
     func name(_ token: Token) -> String {
         switch token.kind {
         case .end: return "EOF"
@@ -62,7 +62,7 @@ final class SourceText: Sendable {
         }
     }
 
-    /// Line and bytes in front of a place; lines count from one, columns from zero.
+    /// The 1-based line and 0-based byte column of an offset.
     func position(of place: Int) -> (line: Int, column: Int) {
         var lines = 0..<lineStarts.count
         while lines.count > 1 {
@@ -74,14 +74,14 @@ final class SourceText: Sendable {
     }
 }
 
-/// What stands around an action.
+/// The strings that enclose an action.
 public struct Delimiters: Sendable, Equatable {
-    /// Before it.
+    /// The opening delimiter.
     public let left: String
-    /// Behind it.
+    /// The closing delimiter.
     public let right: String
 
-    /// Delimiters of one's own; an empty one stands for the usual one.
+    /// Creates custom delimiters. An empty string selects the default, `{{` or `}}`.
     public init(left: String = "", right: String = "") {
         self.left = left.isEmpty ? "{{" : left
         self.right = right.isEmpty ? "}}" : right

@@ -1,17 +1,18 @@
-/// The functions that every template has, unless its tool brings one of the same name.
+/// Go's predefined template functions. A supplied function with the same name takes precedence.
 enum BuiltInFunction: String, CaseIterable {
     case and, or, not, len, index, slice, call
     case print, printf, println, html, js, urlquery
     case eq, ne, lt, le, gt, ge
 
-    /// What an argument must be.
+    /// The type that a parameter accepts.
     enum Parameter: Equatable {
-        /// Anything, as it is found: `index` and `eq` tell nil from a list's nil.
+        /// Any operand, unconverted, so that `index` and `eq` can distinguish an untyped nil from a
+        /// nil element.
         case raw
         case typed(ValueType)
     }
 
-    /// The arguments that it must have, and what further ones must be.
+    /// The required parameters, and the variadic one.
     var parameters: (fixed: [Parameter], others: Parameter?) {
         switch self {
         case .and, .or, .index, .slice, .call, .eq: ([.raw], .raw)
@@ -22,11 +23,11 @@ enum BuiltInFunction: String, CaseIterable {
         }
     }
 
-    /// Calls it; `and`, `or` and `call` are the evaluation's own business.
+    /// Calls the function. `Evaluation` implements `and`, `or` and `call` itself.
     func callAsFunction(_ arguments: [Operand], meter: Meter) throws(Failure) -> Operand {
         let maxBytes = meter.limits.textBytes
         switch self {
-        case .and, .or, .call: preconditionFailure("\(self) doesn't get here")
+        case .and, .or, .call: preconditionFailure("\(self) is implemented by Evaluation")
         case .not: return Operand(.bool(!arguments[0].value.isTrue))
         case .len: return Operand(.int(try Self.length(of: arguments[0])))
         case .index: return try Self.index(arguments[0], arguments.dropFirst())
@@ -55,7 +56,7 @@ enum BuiltInFunction: String, CaseIterable {
         }
     }
 
-    /// The one text that a function for escaping works on.
+    /// Joins the arguments of an escaping function into one string.
     private static func joined(_ arguments: [Operand], _ maxBytes: Int) -> [UInt8] {
         if arguments.count == 1 {
             return Formatter.text(of: arguments[0].value, maxBytes: maxBytes)
@@ -84,7 +85,7 @@ enum BuiltInFunction: String, CaseIterable {
         }
     }
 
-    // MARK: - Parts of lists, maps and texts
+    // MARK: - Indexing and slicing
 
     private static func index(
         _ whole: Operand, _ indexes: ArraySlice<Operand>
@@ -131,7 +132,7 @@ enum BuiltInFunction: String, CaseIterable {
         }
     }
 
-    /// A place in a list or text, or the one behind its end.
+    /// Converts an operand to an index from 0 through `count`.
     private static func place(_ index: Operand, upTo count: Int) throws(Failure) -> Int {
         let place: Int64
         switch index.value.plain {
@@ -164,7 +165,7 @@ enum BuiltInFunction: String, CaseIterable {
         }
         var bounds = [0, count, count]
         for (place, index) in indexes.enumerated() {
-            // Unlike `index`, it doesn't look into what it is given.
+            // Unlike `index`, `slice` does not unwrap an interface value.
             guard !index.isBoxed else {
                 throw Failure("cannot index slice/array with type \(public: index.typeName)")
             }

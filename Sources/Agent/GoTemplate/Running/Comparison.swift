@@ -1,9 +1,9 @@
-/// `eq`, `lt` and their kin. Integers compare whatever their types are; beyond that, values of
-/// different kinds don't compare.
+/// `eq`, `lt` and the other comparisons. Integers of any type can be compared; other values of
+/// different kinds cannot.
 enum Comparison {
     private enum Kind {
         case bool, signed, unsigned, float, text
-        /// Without an order, and with equality only to nil.
+        /// An unordered value, which can be compared only for equality with nil.
         case other
     }
 
@@ -55,7 +55,7 @@ enum Comparison {
         }
     }
 
-    /// Whether the first of two values is the smaller one.
+    /// Whether the first value is less than the second.
     static func isLess(_ arguments: [Operand]) throws(Failure) -> Bool {
         let (left, right) = (arguments[0].value.plain, arguments[1].value.plain)
         guard kind(left) != .other, kind(right) != .other else {
@@ -76,7 +76,7 @@ enum Comparison {
         }
     }
 
-    /// Whether the first of two values isn't the greater one.
+    /// Whether the first value is less than or equal to the second.
     static func isLessOrEqual(_ arguments: [Operand]) throws(Failure) -> Bool {
         if try isLess(arguments) { return true }
         return try equals(arguments)
@@ -84,7 +84,7 @@ enum Comparison {
 }
 
 extension ValueType {
-    /// Whether both are lists, both maps, and so on.
+    /// Whether both types are lists, both are maps, and so on.
     fileprivate func isSameKind(as other: ValueType) -> Bool {
         switch (self, other) {
         case (.list, .list), (.map, .map), (.object, .object), (.function, .function),

@@ -1,7 +1,7 @@
 extension Evaluation {
     typealias Parameter = BuiltInFunction.Parameter
 
-    /// Calls a function by its name; the tool's own ones come before those that every template has.
+    /// Calls a function by name. Supplied functions take precedence over built-in ones.
     func call(
         _ name: String, at expression: Expression, of command: any Node,
         _ others: ArraySlice<Expression>, last: Operand?, dot: Operand
@@ -22,7 +22,7 @@ extension Evaluation {
             for argument in arguments { try meter.spend(on: argument.value) }
             let result: Operand
             if function == .call {
-                // Go's messages name what is called as it is written.
+                // Go's messages name the callee by its source text.
                 let callee =
                     others.first.map(textWithoutParentheses)
                     ?? Formatter.message(arguments[0].value)
@@ -43,7 +43,7 @@ extension Evaluation {
         if let failure = error as? Failure, failure.isLimit {
             return self.failure(failure.text, isLimit: true)
         }
-        // A template within this one may have come to a bound, too, or have to wait.
+        // A nested template may have exceeded a limit, or be waiting for data.
         if let inner = error as? TemplateError {
             if inner.isWaiting { return waiting() }
             let reason = Reason(full: inner.message, redacted: inner.redactedMessage)
@@ -54,7 +54,7 @@ extension Evaluation {
         return failure("error calling \(public: name): " + reason)
     }
 
-    /// `and` and `or` give the argument that decides, and look at no further one.
+    /// `and` and `or` short-circuit, and return the deciding argument.
     private func decide(
         isOr: Bool, _ others: ArraySlice<Expression>, last: Operand?, dot: Operand
     ) throws(TemplateError) -> Operand {
@@ -66,7 +66,7 @@ extension Evaluation {
         return last ?? value
     }
 
-    /// Calls a tool's function or an object's method.
+    /// Calls a supplied function or an object's method.
     func call(
         _ function: Function, _ name: String, at node: any Node,
         _ others: ArraySlice<Expression>, last: Operand?, dot: Operand
@@ -168,7 +168,7 @@ extension Evaluation {
         return arguments
     }
 
-    /// An argument's value, which must be what the function takes.
+    /// Evaluates an argument and checks it against the parameter's type.
     func argument(
         _ expression: Expression, as parameter: Parameter, dot: Operand
     ) throws(TemplateError) -> Operand {
@@ -208,7 +208,7 @@ extension Evaluation {
             guard wanted.canBeNil else {
                 throw failure("invalid value; expected \(public: wanted)")
             }
-            // Go makes an empty list of it, or an empty map.
+            // Go converts nil to an empty list or map.
             return Operand(wanted.zero)
         }
         guard wanted == .any || wanted == type else {
@@ -217,7 +217,7 @@ extension Evaluation {
         return operand.unboxed
     }
 
-    /// A literal takes the type that is wanted, if it can.
+    /// Converts an untyped literal to the parameter's type, if possible.
     private func literal(
         _ expression: Expression, as type: ValueType
     ) throws(TemplateError) -> Value {

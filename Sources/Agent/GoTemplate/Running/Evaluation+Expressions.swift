@@ -1,5 +1,5 @@
 extension Evaluation {
-    /// The result of the last command; the variables take it, too.
+    /// Returns the result of the last command, and assigns it to the pipeline's variables.
     func evaluate(_ pipeline: Pipeline, dot: Operand) throws(TemplateError) -> Operand {
         node = pipeline
         var result: Operand?
@@ -64,7 +64,7 @@ extension Evaluation {
         return text(of: expression)
     }
 
-    /// What a literal is where any value may stand.
+    /// The value of a literal with its default type.
     func literal(_ expression: Expression, dot: Operand) throws(TemplateError) -> Operand {
         switch expression.kind {
         case .dot: return dot
@@ -82,7 +82,7 @@ extension Evaluation {
 
     // MARK: - Fields
 
-    /// A name with its fields; the last of them may be a method that takes arguments.
+    /// Evaluates a chain of fields, the last of which may be a method with arguments.
     func evaluateFields(
         of expression: Expression, dot: Operand, _ others: ArraySlice<Expression> = [],
         last: Operand? = nil

@@ -1,5 +1,5 @@
 extension Evaluation {
-    /// Runs a loop, or what stands behind its `else` if there is nothing to loop over.
+    /// Runs a `range` loop, or its `else` branch if there are no elements.
     func range(
         _ arm: Statement.Arm, _ otherwise: [Statement]?, dot: Operand
     ) throws(TemplateError) -> Flow {
@@ -12,7 +12,7 @@ extension Evaluation {
         case .null: hasElements = false
         case .list(let list):
             let isBoxed = list.elementType == .any
-            // By place and not by element: a function may reorder the list meanwhile.
+            // Iterate by index, because a function may reorder the list during the loop.
             hasElements = try loop(arm, over: list.elements.indices) { place in
                 (Operand(.int(place)), Operand(list.elements[place], isBoxed: isBoxed))
             }
@@ -57,7 +57,7 @@ extension Evaluation {
         }
     }
 
-    /// Runs the body for each element; false if there is none.
+    /// Runs the body for each element; returns false if there is none.
     private func loop<Elements: Collection>(
         _ arm: Statement.Arm, over elements: Elements,
         _ values: (Elements.Element) -> (key: Operand, element: Operand)

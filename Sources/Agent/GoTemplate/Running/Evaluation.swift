@@ -1,14 +1,14 @@
-/// One rendering: walks through a template's statements and writes what they say.
+/// The state of one rendering, which executes a template's statements and collects the output.
 final class Evaluation {
     struct Variable {
         let name: String
-        /// Nil while it isn't there yet.
+        /// Nil while the value is waiting for data.
         var value: Operand?
     }
 
-    /// Calls that are named when a template waits; more of them would tell nobody more.
+    /// The maximum number of waiting calls that are reported.
     static let maxWaitingCalls = 1_000
-    /// Variables that one can be looked for among in a step.
+    /// A variable lookup costs one step per this many variables searched.
     private static let variablesPerStep = 32
 
     /// How a list of statements ended.
@@ -23,16 +23,16 @@ final class Evaluation {
     let meter: Meter
     private(set) var output: [UInt8] = []
     private(set) var waitingCalls: [WaitingCall] = []
-    /// The waiting calls as text, each of which is named once.
+    /// The descriptions of the waiting calls, for deduplication.
     private var namedCalls: Set<String> = []
-    /// Innermost last.
+    /// The variables in scope, innermost last.
     var variables: [Variable] = []
-    /// What messages point at: the last part that was looked at.
+    /// The node that was evaluated last, which error messages refer to.
     var node: any Node
-    /// The definition that runs.
+    /// The name of the definition being executed.
     private var name: [UInt8] = []
     private var depth = 0
-    /// Whether something is missing from what has been written.
+    /// Whether the output is incomplete, because a statement was waiting for data.
     private var hasWaited = false
 
     init(_ template: Template, functions: [String: Function], meter: Meter) {
@@ -57,7 +57,7 @@ final class Evaluation {
             remedy: Remedy.of(reason.redacted))
     }
 
-    /// Ends the statement, because something isn't there yet. Nobody reads why.
+    /// The error that aborts a statement whose data is not available yet. It has no message.
     func waiting() -> TemplateError {
         let source = template.source
         return TemplateError(
@@ -65,7 +65,7 @@ final class Evaluation {
             column: nil, message: "", isWaiting: true)
     }
 
-    /// Notes that a call has no result yet.
+    /// Records a call that is waiting for data.
     func wait(for call: FunctionCall, _ reason: String) -> TemplateError {
         let error = waiting()
         if waitingCalls.count < Self.maxWaitingCalls, namedCalls.insert(call.description).inserted {
@@ -84,13 +84,13 @@ final class Evaluation {
 
     // MARK: - Templates
 
-    /// Runs the template itself.
+    /// Executes the top-level template.
     func render(with data: Value) throws(TemplateError) {
         let name = Array(template.source.name.utf8)
         try run(name, template.definitions[name] ?? [], with: Operand(data))
     }
 
-    /// Runs a definition for a function and gives what it writes.
+    /// Executes a named definition on behalf of a function, and returns its output.
     func render(_ name: [UInt8], with data: Value) throws -> [UInt8] {
         guard let body = template.definitions[name] else {
             let wanted = String(decoding: Quoting.quote(name), as: UTF8.self)
@@ -132,14 +132,14 @@ final class Evaluation {
 
     // MARK: - Statements
 
-    /// Counts what is open, so that the stack holds.
+    /// Enforces the depth limit, which prevents a stack overflow.
     func nest<Result>(
         _ run: () throws(TemplateError) -> Result
     ) throws(TemplateError) -> Result {
         guard depth < meter.limits.depth else {
             throw failure(
-                "more than \(public: meter.limits.depth) blocks, parentheses and templates are open; "
-                    + "a template that calls itself needs a condition that ends it", isLimit: true)
+                "blocks, parentheses and templates are nested more than \(public: meter.limits.depth) levels deep; "
+                    + "give a recursive template a terminating condition", isLimit: true)
         }
         depth += 1
         defer { depth -= 1 }
@@ -154,7 +154,7 @@ final class Evaluation {
                 do throws(TemplateError) {
                     flow = try run(statement, dot: dot)
                 } catch {
-                    // The others say what else is missing: all of it can then be fetched at once.
+                    // Continue, so that all missing data is discovered and can be fetched at once.
                     guard error.isWaiting else { throw error }
                     hasWaited = true
                     continue
@@ -233,7 +233,7 @@ final class Evaluation {
         variables[try place(of: name)].value = value
     }
 
-    /// Where the innermost variable of a name stands.
+    /// The index of the innermost variable with this name.
     func place(of name: String) throws(TemplateError) -> Int {
         guard let place = variables.lastIndex(where: { $0.name == name }) else {
             throw failure("undefined variable: \(public: name)")

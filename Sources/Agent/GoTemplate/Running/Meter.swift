@@ -1,38 +1,39 @@
-/// What one rendering may take, so that no template and no data can hang or exhaust the caller.
+/// The resource limits of one rendering, so that no template or data can hang the caller or exhaust
+/// its memory.
 public struct RenderLimits: Sendable {
-    /// Bytes that a template may write.
+    /// The maximum size of the output.
     public var outputBytes = 64 << 20
-    /// Bytes of any text on the way there.
+    /// The maximum size of an intermediate string.
     public var textBytes = 16 << 20
-    /// Statements, calls and turns of loops; 64 bytes that a call reads or makes count as one. This
-    /// many take some seconds.
+    /// The maximum number of statements, calls and loop iterations. Every 64 bytes that a call
+    /// reads or produces cost a step too. The default takes a few seconds.
     public var steps = 10_000_000
-    /// Blocks, parentheses and templates that are open at once. Each takes a piece of the stack.
+    /// The maximum nesting of blocks, parentheses and templates. Each level uses stack space.
     public var depth = 200
 
-    /// The usual limits.
+    /// Creates the default limits.
     public init() {}
 }
 
-/// Counts what one rendering takes.
+/// Tracks the resources that one rendering has used.
 public final class Meter {
-    /// What it may take.
+    /// The limits that it enforces.
     public let limits: RenderLimits
-    /// What it has taken.
+    /// The number of steps used so far.
     public private(set) var steps = 0
 
-    /// Lists and maps that may stand in each other. Whoever walks through them takes a piece of the
-    /// stack for each, as does freeing them.
+    /// The maximum nesting of lists and maps. Traversing or freeing them uses stack space for each
+    /// level.
     public static let maxValueDepth = 200
-    /// Bytes that count as a step.
+    /// The number of bytes that cost one step.
     package static let bytesPerStep = 64
 
-    /// Nothing is taken yet.
+    /// Creates a meter with no steps used.
     public init(_ limits: RenderLimits = RenderLimits()) { self.limits = limits }
 
-    /// Takes steps.
+    /// Charges steps.
     ///
-    /// - Throws: a failure when there aren't so many left.
+    /// - Throws: a failure if that exceeds the limit.
     public func spend(_ count: Int) throws(Failure) {
         guard count <= limits.steps - steps else {
             steps = limits.steps
@@ -43,29 +44,29 @@ public final class Meter {
         steps += count
     }
 
-    /// Takes what a value costs that a function was given or has made.
+    /// Charges for the size of a function's argument or result.
     package func spend(on value: Value) throws(Failure) {
         let size = value.size
         if size >= Self.bytesPerStep { try spend(size / Self.bytesPerStep) }
     }
 
-    /// Refuses values that are too big to work with.
+    /// Rejects a value that is too large or too deeply nested.
     package func check(_ value: Value) throws(Failure) {
         if case .text(let text) = value { try check(byteCount: text.count) }
         guard value.depth <= Self.maxValueDepth else { throw Self.tooDeep }
     }
 
-    /// Refuses a text that is getting too long, before it takes all memory.
+    /// Rejects a string size above the limit, before it exhausts memory.
     package func check(byteCount: Int) throws(Failure) {
         guard byteCount <= limits.textBytes else {
             throw Failure(
-                "the text is longer than \(public: limits.textBytes) bytes; make it of fewer pieces",
+                "the string is longer than \(public: limits.textBytes) bytes; build a shorter one",
                 isLimit: true)
         }
     }
 
-    /// For a value that stands deeper than `maxValueDepth`.
+    /// The failure for a value that is nested deeper than `maxValueDepth`.
     package static let tooDeep = Failure(
-        "lists and maps may stand \(public: maxValueDepth) deep in each other; use fewer levels",
+        "lists and maps are nested more than \(public: maxValueDepth) levels deep; use fewer levels",
         isLimit: true)
 }

@@ -1,8 +1,8 @@
-/// A value on its way through a template, with what Go knows about where it came from.
+/// A value during evaluation, with the static type information that Go's reflection would have.
 struct Operand {
     var value: Value
-    /// Whether it came out of something that holds values of any type. Go's messages then say
-    /// `interface {}`, and a nil is one that was found, not one that nobody found.
+    /// Whether the value came from a container of `interface {}`. Go's messages then use that type,
+    /// and a nil is a stored nil, not a missing value.
     var isBoxed = false
 
     init(_ value: Value, isBoxed: Bool = false) {
@@ -10,12 +10,12 @@ struct Operand {
         self.isBoxed = isBoxed
     }
 
-    /// Nothing: a key that isn't there, or a template without data.
+    /// A missing value: an absent key, or a template without data.
     static var nothing: Operand { Operand(.null) }
 
-    /// The value alone, as a pipeline hands it on.
+    /// The concrete value, as a pipeline passes it on.
     var unboxed: Operand { Operand(value) }
 
-    /// The type that messages name.
+    /// The type name for error messages.
     var typeName: String { isBoxed ? "\(ValueType.any)" : value.typeName }
 }

@@ -1,33 +1,33 @@
-/// Something that templates can call, by a name of its own or as an object's method.
+/// A function or method that templates can call.
 public final class Function {
-    /// What a function is called with.
+    /// The arguments and context of a call.
     public struct Call {
-        /// One for each parameter, then any others.
+        /// One value for each required parameter, followed by the variadic arguments.
         public let arguments: [Value]
-        /// What the rendering may still take; to be told of work that grows faster than arguments
-        /// and result.
+        /// The rendering's meter. A function must charge it for work that grows faster than its
+        /// arguments and result.
         public let meter: Meter
         let evaluation: Evaluation
 
-        /// Renders a template that the running one defines.
+        /// Renders a named definition of the current template.
         public func render(_ name: [UInt8], with data: Value) throws -> [UInt8] {
             try evaluation.render(name, with: data)
         }
     }
 
-    /// The types of the arguments that it must have.
+    /// The types of the required parameters.
     public let parameters: [ValueType]
-    /// The type of any further arguments; nil if it takes none.
+    /// The type of the variadic parameter; nil if there is none.
     public let others: ValueType?
     let body: (Call) throws -> Value
 
-    /// What an argument must be; there is one for each that `others` allows for.
+    /// The type of the argument at an index, including variadic arguments.
     func parameter(_ place: Int) -> ValueType {
         place < parameters.count ? parameters[place] : others ?? .any
     }
 
-    /// A function with these parameters. What `body` throws becomes the template's error; it should
-    /// be a `Failure`, or `NotYet`.
+    /// Creates a function. An error that `body` throws becomes the template's error, and should be
+    /// a `Failure` or `NotYet`.
     public init(
         _ parameters: ValueType..., others: ValueType? = nil,
         body: @escaping (Call) throws -> Value
@@ -38,30 +38,30 @@ public final class Function {
     }
 }
 
-/// Why a function has no result.
+/// The error of a template function.
 public struct Failure: Error, Equatable, CustomStringConvertible {
-    /// For whoever wrote the template.
+    /// The unredacted message, for the template's author.
     public var reason: String { text.full }
     let text: Reason
-    /// Whether a bound was reached, and not a mistake made.
+    /// Whether a resource limit was exceeded, as opposed to an error in the template.
     public let isLimit: Bool
 
-    /// A failure with this reason.
+    /// Creates a failure with this reason.
     public init(_ reason: Reason, isLimit: Bool = false) {
         text = reason
         self.isLimit = isLimit
     }
 
-    /// The reason.
+    /// The same as `reason`.
     public var description: String { reason }
 }
 
-/// Thrown by a function whose result isn't there yet. The template then waits for it: an empty result
-/// would end up in the file.
+/// Thrown by a function whose data is not available yet. The template then waits, because an empty
+/// result would end up in the file.
 public struct NotYet: Error {
-    /// What is missing, for whoever wonders why there is no file: `the key a/b isn't in the store`.
+    /// A description of the missing data for the operator, such as `the store has no key a/b`.
     public let reason: String
 
-    /// Something that may come later.
+    /// Creates the error from a description of the missing data.
     public init(_ reason: String) { self.reason = reason }
 }

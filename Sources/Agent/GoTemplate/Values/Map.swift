@@ -1,10 +1,10 @@
-/// Values under keys, in the keys' order: that is how templates print them and loop over them.
+/// A map sorted by key, which is the order in which templates print and iterate over it.
 public struct Map {
-    /// What a value stands under.
+    /// A map key.
     public enum Key: Hashable, Sendable {
-        /// Numbers come before texts.
+        /// An integer key. Integers sort before strings.
         case integer(Int64)
-        /// By its bytes.
+        /// A string key, ordered bytewise.
         case text([UInt8])
 
         /// The key as a value.
@@ -16,10 +16,10 @@ public struct Map {
         }
     }
 
-    /// A key and what stands under it.
+    /// A key and its value.
     public typealias Entry = (key: Key, value: Value)
 
-    /// Shared by all copies until one of them changes.
+    /// Copy-on-write storage.
     private final class Storage {
         var entries: [Entry]
         var depth: Int
@@ -36,7 +36,7 @@ public struct Map {
 
     private var storage: Storage
 
-    /// A map of these entries; of several with the same key the last one counts.
+    /// Creates a map. If a key is repeated, its last entry takes precedence.
     public init(
         _ entries: some Sequence<Entry> = [], keys: ValueType = .text, values: ValueType = .any
     ) {
@@ -55,15 +55,15 @@ public struct Map {
             valueType: values)
     }
 
-    /// By key.
+    /// The entries, sorted by key.
     public var entries: [Entry] { storage.entries }
-    /// What Go says its keys are.
+    /// The Go type of the keys.
     public var keyType: ValueType { storage.keyType }
-    /// What Go says its values are.
+    /// The Go type of the values.
     public var valueType: ValueType { storage.valueType }
     var depth: Int { storage.depth }
 
-    /// The place of a key, or where it belongs.
+    /// The index of a key, or its insertion point.
     private func place(of key: Key) -> Int {
         var range = 0..<storage.entries.count
         while !range.isEmpty {
@@ -77,17 +77,17 @@ public struct Map {
         return range.lowerBound
     }
 
-    /// What stands under a key.
+    /// The value for a key; nil if it is absent.
     public subscript(key: Key) -> Value? {
         let place = place(of: key)
         guard place < storage.entries.count, storage.entries[place].key == key else { return nil }
         return storage.entries[place].value
     }
 
-    /// What stands under a text.
+    /// The value for a string key; nil if it is absent.
     public subscript(key: String) -> Value? { self[.text(Array(key.utf8))] }
 
-    /// Puts a value under a key.
+    /// Inserts or replaces the value for a key.
     public mutating func set(_ value: Value, for key: Key) {
         if !isKnownUniquelyReferenced(&storage) {
             storage = Storage(
@@ -104,7 +104,7 @@ public struct Map {
 }
 
 extension Map.Key: Comparable {
-    /// Numbers first, then texts by their bytes.
+    /// Orders integers first, then strings bytewise.
     public static func < (left: Map.Key, right: Map.Key) -> Bool {
         switch (left, right) {
         case (.integer(let left), .integer(let right)): left < right

@@ -1,60 +1,61 @@
-/// A value as templates see it.
+/// A value in a template.
 ///
-/// Texts are bytes, because Go's are: a key's value goes into a file as it is, whatever it holds.
+/// Strings are bytes, as in Go, so a key's value reaches the file unchanged even if it is not
+/// UTF-8.
 public enum Value {
     /// Go's nil; a template prints it as `<no value>`.
     case null
-    /// True or false.
+    /// A boolean.
     case bool(Bool)
-    /// An integer with a sign.
+    /// A signed integer.
     case integer(Int64, as: SignedType = .int)
-    /// An integer without a sign.
+    /// An unsigned integer.
     case unsigned(UInt64, as: UnsignedType = .uint64)
     /// A floating-point number; JSON's numbers are all of this kind.
     case float(Double)
-    /// Bytes, mostly UTF-8.
+    /// A string, which is usually UTF-8.
     case text([UInt8])
-    /// Values in order.
+    /// A slice.
     case list(List)
-    /// Values under keys.
+    /// A map.
     case map(Map)
-    /// Integers to loop over that nobody has to keep, as Go's channels give them.
+    /// A lazy range of integers to iterate over, which is a channel in Go.
     case sequence(Range<Int64>)
-    /// Something with fields or methods.
+    /// A struct or pointer with fields or methods.
     case object(any Object)
-    /// Something that `call` can call.
+    /// A function value, for `call`.
     case function(Function)
 
-    /// Go's integers with a sign, as far as templates meet them.
+    /// The signed integer types of Go that occur in templates.
     public enum SignedType: String, Sendable {
-        /// What a template's own numbers are.
+        /// The default type of integer literals.
         case int
-        /// What parsing and arithmetic make.
+        /// The result type of parsing and arithmetic functions.
         case int64
     }
 
-    /// Go's integers without a sign, as far as templates meet them.
+    /// The unsigned integer types of Go that occur in templates.
     public enum UnsignedType: String, Sendable {
-        /// A byte, as `index` takes it out of a text.
+        /// A byte, which `index` returns for a string.
         case uint8
-        /// A count.
+        /// The type of counts and other small unsigned fields.
         case uint
-        /// What parsing makes.
+        /// The result type of parsing functions.
         case uint64
     }
 
-    /// A text.
+    /// Creates a string value.
     public static func string(_ text: some StringProtocol) -> Value { .text(Array(text.utf8)) }
 
-    /// An `int`.
+    /// Creates a value of type `int`.
     public static func int(_ value: Int) -> Value { .integer(Int64(value)) }
 
-    /// A list of texts.
+    /// Creates a list of strings.
     public static func texts(_ texts: some Sequence<[UInt8]>) -> Value {
         .list(List(texts.map { .text($0) }, of: .text))
     }
 
-    /// Go's type; nil for nil.
+    /// The value's Go type; nil for nil.
     public var type: ValueType? {
         switch self {
         case .null: nil
@@ -71,13 +72,13 @@ public enum Value {
         }
     }
 
-    /// The same for messages, in which nil is any value.
+    /// The type name for messages, in which nil is `interface {}`.
     package var typeName: String { "\(type ?? .any)" }
 
-    /// The same without a pointer's star.
+    /// The type name without a pointer's `*`.
     var pointeeName: String { "\((type ?? .any).pointee)" }
 
-    /// How many lists and maps stand in each other.
+    /// The nesting depth of lists and maps.
     var depth: Int {
         switch self {
         case .list(let list): list.depth
@@ -86,7 +87,7 @@ public enum Value {
         }
     }
 
-    /// Roughly how much memory it takes, without what stands deeper in it.
+    /// The approximate memory size, excluding nested values.
     var size: Int {
         switch self {
         case .text(let text): text.count
@@ -96,12 +97,12 @@ public enum Value {
         }
     }
 
-    /// The number behind a number with a name, such as a month.
+    /// The underlying number of a named numeric type, such as a month; otherwise the value itself.
     package var plain: Value {
         if case .object(let object) = self, let number = object.number { number } else { self }
     }
 
-    /// The same integer as another type; nil if one of them isn't an integer.
+    /// Converts between integer types; nil if the value or the type is not an integer.
     func converted(to type: ValueType) -> Value? {
         let bits: UInt64
         switch self {
@@ -116,7 +117,7 @@ public enum Value {
         }
     }
 
-    /// Go's idea of truth: anything that isn't zero or empty.
+    /// Go's truthiness: true unless the value is nil, zero or empty.
     public var isTrue: Bool {
         switch plain {
         case .null: false
@@ -132,43 +133,42 @@ public enum Value {
     }
 }
 
-/// Something with fields or methods: a service, a time, the notes of one rendering.
+/// A value with fields or methods, such as a service instance, a time or the scratch space.
 public protocol Object: AnyObject {
-    /// Go's type, for error messages: `*dependency.KeyPair`.
+    /// The Go type for error messages, such as `*dependency.KeyPair`.
     var typeName: String { get }
-    /// In the order in which they print.
+    /// The fields, in print order.
     var fields: [(name: String, value: Value)] { get }
-    /// A function that belongs to it.
+    /// The method with this name; nil if there is none.
     func method(_ name: String) -> Function?
-    /// What it prints as, if not as its fields.
+    /// The result of its `String` method; nil to print the fields.
     var text: String? { get }
-    /// The number behind it, if it is a number with a name.
+    /// The underlying number, if it is a named numeric type.
     var number: Value? { get }
 }
 
 extension Object {
-    /// None.
+    /// By default, an object has no fields.
     public var fields: [(name: String, value: Value)] { [] }
-    /// None.
+    /// By default, an object has no methods.
     public func method(_ name: String) -> Function? { nil }
-    /// Its fields.
+    /// By default, an object prints its fields.
     public var text: String? { nil }
-    /// None.
+    /// By default, an object is not numeric.
     public var number: Value? { nil }
 }
 
-/// Values in order. A list is one thing under several names, as in Go: some functions change the
-/// order of the list that they are given.
+/// A Go slice. It has reference semantics, because some functions reorder their argument in place.
 public final class List {
-    /// What Go says its elements are.
+    /// The Go type of the elements.
     public let elementType: ValueType
-    /// The values.
+    /// The elements, in their current order.
     public private(set) var elements: [Value]
-    /// Functions that belong to it.
+    /// The list's methods, by name.
     let methods: [String: Function]
     let depth: Int
 
-    /// A list of these values.
+    /// Creates a list, optionally with methods.
     public init(
         _ elements: [Value], of type: ValueType = .any, methods: [String: Function] = [:]
     ) {
@@ -178,11 +178,11 @@ public final class List {
         depth = 1 + elements.reduce(0) { max($0, $1.depth) }
     }
 
-    /// Puts the elements in another order.
+    /// Reorders the elements in place.
     public func reorder(_ change: (inout [Value]) -> Void) {
         let count = elements.count
         change(&elements)
-        // Other elements could make the list part of itself.
-        precondition(elements.count == count, "reordering keeps a list's elements")
+        // Adding elements could make the list contain itself.
+        precondition(elements.count == count, "reordering must not add or remove elements")
     }
 }

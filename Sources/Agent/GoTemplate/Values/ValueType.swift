@@ -1,35 +1,34 @@
-/// A type of Go's, as far as templates notice: functions refuse arguments of another one, and
-/// messages name it.
+/// A Go type, to the extent that templates can observe it: in argument checks and error messages.
 public indirect enum ValueType: Equatable, Sendable, CustomStringConvertible {
-    /// Any value at all.
+    /// `interface {}`, which accepts any value.
     case any
-    /// True or false.
+    /// A boolean.
     case bool
-    /// An integer with a sign.
+    /// A signed integer.
     case signed(Value.SignedType)
-    /// An integer without a sign.
+    /// An unsigned integer.
     case unsigned(Value.UnsignedType)
     /// A floating-point number.
     case float
-    /// Bytes.
+    /// A string.
     case text
-    /// Integers that come one by one.
+    /// A channel of integers.
     case sequence
-    /// Values in order.
+    /// A slice with this element type.
     case list(ValueType)
-    /// Values under keys.
+    /// A map with these key and value types.
     case map(ValueType, ValueType)
-    /// Something with fields or methods, by its name.
+    /// A struct or pointer type, by name.
     case object(String)
-    /// Something that can be called.
+    /// A function.
     case function
 
-    /// What a template's own numbers are.
+    /// The default type of integer literals.
     public static let int = signed(.int)
-    /// An object of JSON's.
+    /// `map[string]interface {}`, the type of a JSON object.
     public static let textMap = map(.text, .any)
 
-    /// As Go writes it.
+    /// The type in Go syntax.
     public var description: String {
         switch self {
         case .any: "interface {}"
@@ -46,13 +45,13 @@ public indirect enum ValueType: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The type of what a pointer points at.
+    /// The type that a pointer type points to.
     var pointee: ValueType {
         guard case .object(let name) = self, name.hasPrefix("*") else { return self }
         return .object(String(name.dropFirst()))
     }
 
-    /// Whether nil may stand for a value of this type.
+    /// Whether nil is a valid value of this type.
     var canBeNil: Bool {
         switch self {
         case .any, .sequence, .list, .map, .function: true
@@ -61,7 +60,7 @@ public indirect enum ValueType: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What a map without a key gives for it.
+    /// The type's zero value.
     var zero: Value {
         switch self {
         case .any, .sequence, .object, .function: .null

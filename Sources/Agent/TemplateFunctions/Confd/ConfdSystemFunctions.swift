@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// confd's functions that deal with the machine and its network.
+/// confd's functions for the environment, files and network.
 struct ConfdSystemFunctions {
     let data: any TemplateData
 
@@ -20,7 +20,7 @@ struct ConfdSystemFunctions {
         let name =
             service.isEmpty && transport.isEmpty ? domain : "_\(service)._\(transport).\(domain)"
         let type = "*net.SRV"
-        let records = try data.servers(of: name).get("the servers of \(name)")
+        let records = try data.servers(of: name).get("the SRV records of \(name)")
             .map { server in
                 (
                     order: "\(server.target)\(server.port)\(server.priority)\(server.weight)",

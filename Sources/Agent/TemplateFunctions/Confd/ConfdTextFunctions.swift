@@ -1,6 +1,7 @@
 import GoTemplate
 
-/// confd's functions on texts and numbers. Most of them are Go's own, with the text first.
+/// confd's string and number functions. Most are from Go's standard library, and take the string
+/// first.
 enum ConfdTextFunctions {
     static var functions: FunctionTable { FunctionTable(joining: [texts, values, numbers]) }
 
@@ -25,7 +26,7 @@ enum ConfdTextFunctions {
             "trimPrefix": Function(.text, .text) { call in
                 .text(Texts.removePrefix(call.text(1), of: call.text(0)))
             },
-            // Unlike consul-template's, it has the text in the middle.
+            // Unlike in consul-template, the input string is the middle argument.
             "regexReplaceAll": Function(.text, .text, .text) { call in
                 let expression = try MeteredExpression(call.text(0), call.meter)
                 return .text(try expression.replaceAll(in: call.text(1), by: call.text(2)))
@@ -33,17 +34,17 @@ enum ConfdTextFunctions {
         ]
     }
 
-    /// A map of names and values that follow each other.
+    /// Builds a map from alternating keys and values.
     private static var map: Function {
         Function(others: .any) { call in
             guard call.arguments.count % 2 == 0 else {
-                throw Failure("the last name has no value; a map takes names and values in turn")
+                throw Failure("the last key has no value; pass keys and values in pairs")
             }
             var entries: [Map.Entry] = []
             for place in stride(from: 0, to: call.arguments.count, by: 2) {
                 guard case .text(let name) = call.arguments[place] else {
                     throw Failure(
-                        "a map's names are texts; put quotes around \(call.arguments[place].name)")
+                        "map keys must be strings; put quotes around \(call.arguments[place].name)")
                 }
                 entries.append((.text(name), call.arguments[place + 1]))
             }
@@ -59,7 +60,7 @@ enum ConfdTextFunctions {
                 case .null: return .map(Map())
                 case let other:
                     throw Failure(
-                        "the JSON is no object but \(other.name); use jsonArray for a list")
+                        "expected a JSON object, found \(other.name); use jsonArray for an array")
                 }
             },
             "jsonArray": Function(.text) { call in
@@ -67,14 +68,15 @@ enum ConfdTextFunctions {
                 case .list(let list): return .list(list)
                 case .null: return .list(List([]))
                 case let other:
-                    throw Failure("the JSON is no list but \(other.name); use json for an object")
+                    throw Failure(
+                        "expected a JSON array, found \(other.name); use json for an object")
                 }
             },
             "map": map, "dict": map,
             "parseBool": Function(.text) { .bool(try Numbers.bool($0.text(0))) },
             "atoi": Function(.text) { .integer(try Numbers.integer($0.text(0))) },
-            // They change the list that they are given. What gets gives has a type that reverse leaves
-            // alone, until it has been sorted.
+            // These reorder their argument in place. As in confd, `reverse` ignores the result of
+            // `gets`, because of its type, until it has been sorted.
             "reverse": Function(.any) { call in
                 if case .list(let list) = call.arguments[0],
                     list.elementType != KeyFunctions.pairType

@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// confd's functions that read the store. All keys begin with a slash there.
+/// confd's functions that read the store. In confd, all keys begin with a slash.
 struct KeyFunctions {
     let data: any TemplateData
 
@@ -25,7 +25,7 @@ struct KeyFunctions {
         let name = String(decoding: key, as: UTF8.self)
         guard key.first == Self.slash else {
             throw Failure(
-                "no key is called \(name), because all begin with a slash; write /\(name)")
+                "the key \(name) must begin with a slash; write /\(name)")
         }
         throw NotYet("the store has no key \(name)")
     }
@@ -41,7 +41,7 @@ struct KeyFunctions {
     private func pairs(matching text: [UInt8], _ meter: Meter) throws -> [StoredPair] {
         let pattern = try PathPattern(text)
         return try pairs(startingWith: pattern.prefix, meter).filter { pair in
-            // Each star may have to be tried at each place.
+            // Matching may backtrack over every position for each `*`.
             try meter.spend(pair.key.count * text.count / 256)
             return pattern.matches([Self.slash] + pair.key)
         }
@@ -51,7 +51,7 @@ struct KeyFunctions {
         Paths.clean(path).split(separator: slash, omittingEmptySubsequences: false).map(Array.init)
     }
 
-    /// The names that follow a path directly. Under `/` those keys count that have no other slash.
+    /// The names of a path's direct children. For `/`, only keys without a second slash are listed.
     private func names(under path: [UInt8], onlyFolders: Bool, _ meter: Meter) throws -> Value {
         let folder = Self.parts(path)
         let stem = Array(Paths.clean(path).drop { $0 == Self.slash })

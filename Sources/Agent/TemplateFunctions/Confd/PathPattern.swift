@@ -1,7 +1,8 @@
 import GoTemplate
 import TextDecoding
 
-/// A pattern such as `/app/*/port`: `*` and `?` stop at slashes, `[a-z]` is one of some characters.
+/// A glob pattern such as `/app/*/port`. `*` and `?` do not match a slash, and `[a-z]` is a
+/// character class.
 struct PathPattern {
     private enum Piece {
         case character(UnicodeScalar)
@@ -11,7 +12,7 @@ struct PathPattern {
     }
 
     private let pieces: [Piece]
-    /// What every key that fits begins with.
+    /// The literal prefix of every matching key.
     let prefix: [UInt8]
 
     init(_ pattern: [UInt8]) throws(Failure) {
@@ -20,10 +21,10 @@ struct PathPattern {
         var place = 0
         func fault() -> Failure {
             Failure(
-                "\(String(decoding: Quoting.quote(pattern), as: UTF8.self)) is no pattern; a [ needs "
-                    + "its ], and a \\ something behind it")
+                "\(String(decoding: Quoting.quote(pattern), as: UTF8.self)) is not a valid pattern; close "
+                    + "each [ with ], and follow each \\ with a character")
         }
-        /// A character of a set, perhaps behind a backslash.
+        /// Consumes a possibly escaped character of a class.
         func takeMember() throws(Failure) -> UnicodeScalar {
             guard place < scalars.count, scalars[place] != "-", scalars[place] != "]" else {
                 throw fault()
@@ -69,11 +70,11 @@ struct PathPattern {
             }
     }
 
-    /// Whether the whole key fits.
+    /// Whether the pattern matches the whole key.
     func matches(_ key: [UInt8]) -> Bool {
         let scalars = Characters(key).map(\.scalar)
         var (place, piece) = (0, 0)
-        /// Where to go on if the last star has to take one character more.
+        /// The backtracking point, from which the last `*` consumes one more character.
         var star: (piece: Int, place: Int)?
         while place < scalars.count || piece < pieces.count {
             if piece < pieces.count {

@@ -2,7 +2,8 @@ import GoTemplate
 
 /// consul-template's functions on lists and maps.
 enum CollectionFunctions {
-    /// Whether a list holds a value, or a text another one. Values of different types are different.
+    /// Whether a list contains a value, or a string a substring. Values of different types are
+    /// unequal.
     private static func contains(_ whole: Value, _ part: Value) -> Bool {
         switch (whole, part) {
         case (.text(let text), .text(let part)): Texts.contains(text, part)
@@ -19,7 +20,7 @@ enum CollectionFunctions {
         }
     }
 
-    /// A function that asks of each wanted value whether a list holds it.
+    /// Builds a function that tests each of several values for membership in a list.
     private static func containing(
         _ decide: @escaping ([Value], (Value) -> Bool) -> Bool
     ) -> Function {
@@ -36,7 +37,7 @@ enum CollectionFunctions {
         case .unsigned(let number, _): return Int64(truncatingIfNeeded: number)
         case .text(let text): return text.isEmpty ? 0 : try Numbers.integer(text)
         default:
-            throw Failure("it counts whole numbers, not values of type \(public: value.typeName)")
+            throw Failure("expected an integer, found a value of type \(public: value.typeName)")
         }
     }
 

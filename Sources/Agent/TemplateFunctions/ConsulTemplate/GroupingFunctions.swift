@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// `byTag`, `byPort` and `byMeta`, which sort instances into groups.
+/// `byTag`, `byPort` and `byMeta`, which group instances.
 enum GroupingFunctions {
     private static func group(
         _ value: Value, keys: ValueType, _ keysOfRecord: (Record) throws(Failure) -> [Map.Key]
@@ -9,17 +9,18 @@ enum GroupingFunctions {
         for element in value.elements {
             guard case .object(let object) = element, let record = object as? Record,
                 record["Tags"] != nil
-            else { throw Failure("it takes what service or services gives") }
+            else { throw Failure("the argument must be the result of service or services") }
             for key in try keysOfRecord(record) { groups[key, default: []].append(element) }
         }
         return .map(
             Map(groups.map { ($0.key, .list(List($0.value))) }, keys: keys, values: .list(.any)))
     }
 
-    /// The values under these names, joined; `|int` fills numbers up, so that they sort as numbers.
+    /// Joins the metadata values with these names. `|int` zero-pads a value, so that it sorts
+    /// numerically.
     private static func key(_ names: String, of record: Record) throws(Failure) -> [Map.Key] {
         guard case .map(let metadata)? = record["ServiceMeta"] else {
-            throw Failure("it takes what service gives")
+            throw Failure("the argument must be the result of service")
         }
         var parts: [String] = []
         for name in names.split(separator: ",") {
@@ -32,7 +33,7 @@ enum GroupingFunctions {
             }
             guard pieces[1] == "int", let number = Int(value ?? "0") else {
                 throw Failure(
-                    "\(field) is \(Quoting.quote(value ?? "")); behind | stands int, for whole numbers"
+                    "\(field) is \(Quoting.quote(value ?? "")); only |int is supported, and needs an integer"
                 )
             }
             parts.append(String(number, digits: 5))
@@ -50,7 +51,7 @@ enum GroupingFunctions {
             "byPort": Function(.any) { call in
                 try group(call.arguments[0], keys: .int) { record throws(Failure) in
                     guard case .integer(let port, _)? = record["Port"] else {
-                        throw Failure("it takes what service gives")
+                        throw Failure("the argument must be the result of service")
                     }
                     return [.integer(port)]
                 }

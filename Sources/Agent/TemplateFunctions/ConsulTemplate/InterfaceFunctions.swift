@@ -1,7 +1,7 @@
 import GoTemplate
 import IPAddresses
 
-/// `sockaddr`, whose argument is a small template of its own about this machine's addresses.
+/// `sockaddr`, whose argument is a nested template over this machine's interface addresses.
 struct InterfaceFunctions {
     let data: any TemplateData
 
@@ -19,7 +19,7 @@ struct InterfaceFunctions {
                     functions: Set(functions.keys))
                 switch try template.render(functions: functions, meter: call.meter) {
                 case .complete(let text): return .text(text)
-                case .waiting: preconditionFailure("these functions know all their answers")
+                case .waiting: preconditionFailure("sockaddr functions never wait for data")
                 }
             }
         ]
@@ -35,7 +35,7 @@ struct InterfaceFunctions {
         value.elements.compactMap { $0.record(typeName)?.origin as? InterfaceAddress }
     }
 
-    // MARK: - Choosing
+    // MARK: - Filtering
 
     private static func isReachable(_ address: InterfaceAddress) -> Bool {
         IPAddress(strict: address.address).map { !$0.isIn(IPAddress.unreachable) } ?? false
@@ -45,7 +45,7 @@ struct InterfaceFunctions {
         IPAddress(strict: address.address)?.isIn(IPAddress.documents["6890"] ?? []) ?? false
     }
 
-    /// A test by one of an address's properties.
+    /// A predicate on one property of an address.
     private static func test(
         _ property: String, _ wanted: String, _ meter: Meter
     ) throws(Failure) -> (InterfaceAddress) throws(Failure) -> Bool {
@@ -76,7 +76,7 @@ struct InterfaceFunctions {
             guard choices.allSatisfy({ IPAddress.documents[$0] != nil }) else {
                 let known = IPAddress.documents.keys.sorted().joined(separator: ", ")
                 throw Failure(
-                    "of the RFCs only \(public: known) are known here; use network with addresses")
+                    "only the RFCs \(public: known) are supported; filter by network instead")
             }
             return { address in
                 IPAddress(strict: address.address)?.isIn(
@@ -85,7 +85,7 @@ struct InterfaceFunctions {
             }
         default:
             throw Failure(
-                "addresses are chosen by name, address, type, flags, network, size or rfc, not by "
+                "addresses can be filtered by name, address, type, flags, network, size or rfc, not by "
                     + "\(property)")
         }
     }
@@ -97,9 +97,9 @@ struct InterfaceFunctions {
         }
     }
 
-    // MARK: - Order
+    // MARK: - Sorting
 
-    /// What an address is sorted by.
+    /// The sort key of an address.
     private static func rank(
         _ address: InterfaceAddress, by property: String
     ) throws(Failure) -> [UInt8] {
@@ -112,7 +112,7 @@ struct InterfaceFunctions {
         case "type": return [address.address.contains(":") ? 1 : 0]
         default:
             throw Failure(
-                "addresses are sorted by address, name, default, private, size or type, not by "
+                "addresses can be sorted by address, name, default, private, size or type, not by "
                     + "\(property)")
         }
     }
@@ -121,7 +121,7 @@ struct InterfaceFunctions {
         _ addresses: [InterfaceAddress], by order: String
     ) throws(Failure) -> [InterfaceAddress] {
         var sorted = addresses
-        // The last one first: sorting keeps the order of what is equal.
+        // The sort is stable, so apply the least significant key first.
         for clause in order.lowercased().split(separator: ",").reversed() {
             let name = clause.filter { $0 != " " }
             let property = String(name.drop { $0 == "+" || $0 == "-" })
@@ -137,7 +137,7 @@ struct InterfaceFunctions {
         return sorted
     }
 
-    // MARK: - Parts
+    // MARK: - Attributes
 
     private static func attribute(
         _ name: String, of address: InterfaceAddress
@@ -151,7 +151,7 @@ struct InterfaceFunctions {
         case "string": return "\(address.address)/\(address.prefixLength)"
         default:
             throw Failure(
-                "an address has name, address, type, flags, mask_bits and string, no \(name)")
+                "unknown attribute \(name); use name, address, type, flags, mask_bits or string")
         }
     }
 
@@ -162,7 +162,7 @@ struct InterfaceFunctions {
         func text(_ addresses: [InterfaceAddress]) -> Value {
             .string(addresses.map(\.address).joined(separator: " "))
         }
-        /// Where others can reach this machine, the way out to the world first.
+        /// The forwardable addresses, starting with those on the default route's interface.
         func reachable(isPrivate: Bool) throws(Failure) -> [InterfaceAddress] {
             try sorted(
                 all.filter {

@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// Notes that a template makes for itself while it renders.
+/// consul-template's `scratch`: temporary key-value storage for one rendering.
 final class Scratch: Object {
     let typeName = "*template.Scratch"
     private var notes = Map()
@@ -16,12 +16,12 @@ final class Scratch: Object {
         }
     }
 
-    /// Changing a map moves or copies its entries.
+    /// Charges for changing a map, which moves or copies its entries.
     private static func pay(for map: Map, _ meter: Meter) throws(Failure) {
         try meter.spend(map.entries.count / 64)
     }
 
-    /// Each gives an empty text, so that it can stand alone in an action.
+    /// The setters return an empty string, so that they can be used as actions without output.
     func method(_ name: String) -> Function? {
         switch name {
         case "Key": return Function(.text) { [self] in .bool(notes[.text($0.text(0))] != nil) }
@@ -39,7 +39,8 @@ final class Scratch: Object {
                 try Self.pay(for: map, call.meter)
                 let key = Map.Key.text(call.text(1))
                 if name == "MapSet" || map[key] == nil {
-                    // While the notes hold the map as well, each new entry would copy all of it.
+                    // Drop the stored reference first. Otherwise each insertion would copy the
+                    // whole map.
                     notes.set(.null, for: .text(call.text(0)))
                     map.set(call.arguments[2], for: key)
                     try call.meter.check(.map(map))

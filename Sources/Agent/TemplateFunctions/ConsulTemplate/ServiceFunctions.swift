@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// `service`, `nodes` and the others that ask who is there.
+/// `service`, `nodes` and the other catalog functions.
 struct ServiceFunctions {
     let data: any TemplateData
 
@@ -32,7 +32,7 @@ struct ServiceFunctions {
         }
     }
 
-    /// A node with everything that runs on it.
+    /// A node with all of its instances.
     private func node(_ name: String, _ meter: Meter) throws -> Value {
         let nodes = try data.nodes().get("the nodes")
         let services = try data.services().get("the services")
@@ -58,7 +58,7 @@ struct ServiceFunctions {
     var table: FunctionTable {
         [
             "service": Function(others: .text) { call in
-                // States may also stand in arguments of their own.
+                // States may also be passed as separate arguments.
                 let query = call.arguments.indices.map(call.string).joined(separator: "|")
                 guard !query.isEmpty else {
                     return .list(List([], of: .object(ServiceRecords.instanceType)))

@@ -1,21 +1,21 @@
 import GoTemplate
 import TextDecoding
 
-/// What a template asks for with `service "tag.name@datacenter~near|states"`.
+/// The parsed argument of `service "tag.name@datacenter~near|states"`.
 struct ServiceQuery {
     let name: String
-    /// Empty for any.
+    /// The required tag; empty for any.
     let tag: String
-    /// Empty for the only one there is.
+    /// The datacenter; empty for the local one.
     let datacenter: String
-    /// The node whose instances come first; nil if it doesn't matter.
+    /// The node whose instances are listed first; nil for no preference.
     let near: String?
-    /// Which instances count; nil for all of them.
+    /// The accepted health states; nil for all.
     let states: Set<ServiceInstance.Status>?
 
     init(_ written: String) throws(Failure) {
         var rest = written[...]
-        /// Cuts off what stands behind a sign.
+        /// Removes and returns the part after a separator.
         func take(behind sign: Character) -> String? {
             guard let place = rest.firstIndex(of: sign) else { return nil }
             defer { rest = rest[..<place] }
@@ -32,7 +32,7 @@ struct ServiceQuery {
             && Self.isWord(datacenter, with: "-_.") && Self.isWord(near ?? "", with: "-_.")
         guard isRight else {
             throw Failure(
-                "\(Quoting.quote(written)) names no service; write name, tag.name or name|states, "
+                "\(Quoting.quote(written)) is not a valid service query; write name, tag.name or name|states, "
                     + "with letters, digits, - and _ in the name")
         }
     }
@@ -59,14 +59,14 @@ struct ServiceQuery {
             } else {
                 let known = ServiceInstance.Status.allCases.map(\.rawValue).joined(separator: ", ")
                 throw Failure(
-                    "\(Quoting.quote(query)) asks for the state \(Quoting.quote(name)); there are "
+                    "\(Quoting.quote(query)) has the unknown state \(Quoting.quote(name)); use "
                         + "any, \(public: known)")
             }
         }
         return isAny ? nil : states
     }
 
-    /// Whether an instance was asked for.
+    /// Whether an instance has the required tag and state.
     func matches(_ instance: ServiceInstance) -> Bool {
         let hasTag = tag.isEmpty || instance.tags.contains { $0.lowercased() == tag.lowercased() }
         return hasTag && states?.contains(instance.status) ?? true

@@ -1,12 +1,12 @@
 import GoTemplate
 
-/// Services, their instances and nodes as consul-template shows them.
+/// Converts services, instances and nodes to consul-template's types.
 enum ServiceRecords {
     static let instanceType = "*dependency.HealthService"
     static let summaryType = "*dependency.CatalogSnippet"
     static let nodeType = "*dependency.Node"
 
-    /// Tags in order; a template may also ask `.Tags.Contains "x"`.
+    /// The sorted tags, with the method for `.Tags.Contains "x"`.
     private static func tags(_ tags: [String]) -> Value {
         let contains = Function(.text) { .bool(tags.contains($0.string(0))) }
         return .list(
@@ -30,7 +30,7 @@ enum ServiceRecords {
                 ]))
     }
 
-    /// An instance as `node` shows it: its address is empty if it is the node's.
+    /// An instance as `node` returns it: its address is empty if it is the node's.
     static func instanceOfNode(_ instance: ServiceInstance) -> Value {
         .object(
             Record(

@@ -1,15 +1,15 @@
 import GoTemplate
 
-/// `key`, `ls` and the others that read the store.
+/// `key`, `ls` and the other functions that read the store.
 struct StoreFunctions {
     let data: any TemplateData
 
-    /// A key as templates write it: perhaps with a slash in front and a datacenter behind.
+    /// Parses a key argument, which may have a leading slash and an `@datacenter` suffix.
     private func name(_ written: [UInt8]) throws(Failure) -> [UInt8] {
         let name = written.prefix { $0 != UInt8(ascii: "@") && $0 != UInt8(ascii: "?") }
         let rest = written[name.endIndex...]
         if rest.first == UInt8(ascii: "?") {
-            throw Failure("a ? ends a key's name, and nothing can follow it here; remove it")
+            throw Failure("query options after ? are not supported; remove them")
         }
         try data.check(datacenter: String(decoding: rest.dropFirst(), as: UTF8.self))
         return Array(name.first == UInt8(ascii: "/") ? name.dropFirst() : name)
@@ -34,7 +34,7 @@ struct StoreFunctions {
         return .text(pair.value)
     }
 
-    /// What stands under a prefix, with the keys as they go on behind it.
+    /// The pairs under a prefix, with keys relative to that prefix.
     private func pairs(_ call: Function.Call, isDeep: Bool, waits: Bool) throws -> Value {
         let written = call.text(0)
         guard !written.isEmpty else { return StoredPairs.list([]) }
@@ -75,11 +75,11 @@ struct StoreFunctions {
 }
 
 extension TemplateData {
-    /// There is only one datacenter; a template that means another one would get wrong data.
+    /// Rejects any datacenter but the local one, for which a template would get the wrong data.
     func check(datacenter name: String) throws(Failure) {
         guard name.isEmpty || name.lowercased() == datacenter.lowercased() else {
             throw Failure(
-                "there is no datacenter \(name), only \(public: datacenter); remove @\(name)")
+                "unknown datacenter \(name); this is \(public: datacenter), so remove @\(name)")
         }
     }
 }

@@ -1,11 +1,11 @@
 import GoTemplate
 
-/// Keys and values as consul-template shows them.
+/// Converts key-value pairs to consul-template's types.
 enum StoredPairs {
     private static let typeName = "*dependency.KeyPair"
     static let listType = ValueType.list(.object(typeName))
 
-    /// A pair whose key is shortened.
+    /// A pair with `key` as its relative key.
     static func value(of pair: StoredPair, key: [UInt8]) -> Value {
         .object(
             Record(
@@ -23,7 +23,7 @@ enum StoredPairs {
         .list(List(pairs, of: .object(typeName)))
     }
 
-    /// By the first part of the key, and then by the rest.
+    /// Groups pairs by the first segment of their key, and then by the rest.
     private static func byKey(_ pairs: [Value]) -> Value {
         var groups: [[UInt8]: [Map.Entry]] = [:]
         for value in pairs {
@@ -56,9 +56,9 @@ enum StoredPairs {
     }
 }
 
-/// Maps in maps, made of keys with slashes.
+/// Builds nested maps from slash-separated keys.
 enum KeyTree {
-    /// What stands under a part of a key.
+    /// The value or subtree under a key segment.
     private final class Node {
         var value: Value?
         var children: [[UInt8]: Node] = [:]
@@ -77,7 +77,8 @@ enum KeyTree {
             ).map(Array.init)
             guard parts.count < Meter.maxValueDepth else {
                 throw Failure(
-                    "keys may have \(public: Meter.maxValueDepth) parts at most here", isLimit: true
+                    "a key can have at most \(public: Meter.maxValueDepth) segments here",
+                    isLimit: true
                 )
             }
             var node = root
@@ -89,7 +90,7 @@ enum KeyTree {
                 if isLast {
                     child.value = entry.value
                 } else if case .map(let map) = child.value {
-                    // A map that was a value takes further keys.
+                    // A value that is a map can receive further keys.
                     child.children = Dictionary(
                         map.entries.map { key, value in
                             let leaf = Node()
@@ -102,8 +103,8 @@ enum KeyTree {
                     let start = String(
                         decoding: Texts.join(Array(parts[...place]), [0x2f]), as: UTF8.self)
                     throw Failure(
-                        "\(key) can't stand in a map, because \(start) has a value of its own; "
-                            + "give one of them another name")
+                        "cannot nest \(key), because \(start) has a value of its own; "
+                            + "rename one of the keys")
                 }
                 node = child
             }

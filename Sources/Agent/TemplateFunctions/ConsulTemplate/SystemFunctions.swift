@@ -1,24 +1,25 @@
 import GoTemplate
 
-/// consul-template's functions that deal with the machine and with the template itself.
+/// consul-template's functions for files, the environment, the time and nested templates.
 struct SystemFunctions {
     let session: Session
 
     private func file(_ path: String) throws -> Value {
         guard !path.isEmpty else { return .text([]) }
         guard let contents = try session.data.file(path).get("the file \(path)") else {
-            throw NotYet("there is no file \(path)")
+            throw NotYet("the file \(path) does not exist")
         }
         return .text(contents)
     }
 
     private func write(_ call: Function.Call) throws -> Value {
         guard (5...6).contains(call.arguments.count) else {
-            throw Failure("it takes path, user, group, mode, perhaps flags, and the contents")
+            throw Failure("expected a path, user, group, mode, optional flags and the contents")
         }
         guard let mode = UInt32(call.string(3), radix: 8), mode <= 0o7777 else {
             throw Failure(
-                "the mode \(Quoting.quote(call.string(3))) is to be written as in chmod: 0644")
+                "invalid mode \(Quoting.quote(call.string(3))); write it in octal, as in chmod: 0644"
+            )
         }
         let flags = call.arguments.count == 6 ? call.string(4) : ""
         let contents = call.text(call.arguments.count - 1)
@@ -47,7 +48,8 @@ struct SystemFunctions {
             "mustEnv": Function(.text) { call in
                 guard let value = data.environment(call.string(0)), !value.isEmpty else {
                     throw Failure(
-                        "the environment has no \(call.string(0)); set it, or use envOrDefault")
+                        "the environment variable \(call.string(0)) is not set; set it, or use envOrDefault"
+                    )
                 }
                 return .text(value)
             },

@@ -2,7 +2,7 @@ import Crypto
 import GoTemplate
 import JSONCoding
 
-/// consul-template's functions on texts. The text comes last, so that it can come through a pipe.
+/// consul-template's string functions. They take the string last, so that it can be piped in.
 enum TextFunctions {
     static var functions: FunctionTable {
         FunctionTable(joining: [changes, encodings])
@@ -48,7 +48,7 @@ enum TextFunctions {
             "toTitle": Function(.text) { .text(Texts.titleWords($0.text(0))) },
             "indent": Function(.int, .text) { call in
                 guard call.integer(0) >= 0 else {
-                    throw Failure("it takes no negative number of spaces")
+                    throw Failure("the number of spaces must not be negative")
                 }
                 return .text(
                     try Texts.indent(call.text(1), by: Int(call.integer(0)), call.meter))

@@ -1,10 +1,10 @@
 import GoTemplate
 
-/// consul-template's functions that make values of texts, texts of values, and numbers of numbers.
+/// consul-template's parsing, serialization and arithmetic functions.
 enum ValueFunctions {
     static var functions: FunctionTable { FunctionTable(joining: [parsing, writing, mathematics]) }
 
-    /// An empty text gives an empty value.
+    /// Parses a string, or returns the type's empty value for an empty string.
     private static func parse(_ text: [UInt8], or empty: Value, _ read: () throws -> Value) throws
         -> Value
     {
@@ -55,7 +55,7 @@ enum ValueFunctions {
         ]
     }
 
-    /// `subtract 2 5` is 3, so that `5 | subtract 2` reads well.
+    /// The operands are reversed: `subtract 2 5` is 3, so that `5 | subtract 2` reads naturally.
     private static func calculation(_ operation: Arithmetic.Operation) -> Function {
         Function(.any, .any) { call in
             try Arithmetic.result(operation, call.arguments[1], call.arguments[0])

@@ -1,17 +1,17 @@
 import FoundationEssentials
 
-/// A point in time with the clock that shows it.
+/// A point in time, with its time zone.
 public struct Moment: Sendable, Equatable {
-    /// Since 1970 in UTC.
+    /// Seconds since the Unix epoch.
     public var seconds: Int64
-    /// 0 to 999,999,999.
+    /// The fractional second, from 0 to 999,999,999.
     public var nanoseconds: Int
-    /// What local time is ahead of UTC.
+    /// The time zone's offset east of UTC.
     public var offsetSeconds: Int
-    /// What people call the local time: `UTC`, `CET`.
+    /// The time zone's abbreviation, such as `UTC` or `CET`.
     public var zone: String
 
-    /// A moment, in UTC unless something else is said.
+    /// Creates a time, by default in UTC.
     public init(
         seconds: Int64, nanoseconds: Int = 0, offsetSeconds: Int = 0, zone: String = "UTC"
     ) {
@@ -21,10 +21,10 @@ public struct Moment: Sendable, Equatable {
         self.zone = zone
     }
 
-    /// The same point in time as UTC shows it.
+    /// The same point in time in UTC.
     var inUTC: Moment { Moment(seconds: seconds, nanoseconds: nanoseconds) }
 
-    /// A calendar's fields, in the Gregorian calendar of all times.
+    /// Date components in the proleptic Gregorian calendar.
     struct Fields {
         var year: Int
         /// 1 to 12.
@@ -65,8 +65,7 @@ public struct Moment: Sendable, Equatable {
             weekday: weekday - 1, dayOfYear: dayOfYear)
     }
 
-    /// Days since 1970. Months and days may lie outside of their year and month, as when 31 days are
-    /// added to a date.
+    /// Days since 1970. The month and day may be out of range, as when 31 days are added to a date.
     static func days(year: Int, month: Int, day: Int) -> Int {
         let months = (year - 1_970) * 12 + month - 1
         let cycles = floorDivide(months, 400 * 12)

@@ -1,31 +1,31 @@
-/// A service's name with the tags that its instances have.
+/// A service name with the tags of its instances.
 public struct ServiceSummary: Sendable {
     /// The service's name.
     public var name: String
-    /// Each once.
+    /// The tags, without duplicates.
     public var tags: [String]
 
-    /// A service.
+    /// Creates a summary.
     public init(name: String, tags: [String]) {
         self.name = name
         self.tags = tags
     }
 }
 
-/// A machine on which services run.
+/// A node that hosts services.
 public struct ServiceNode: Sendable {
-    /// Its name.
+    /// The node name.
     public var name: String
-    /// What tells it from others of the same name.
+    /// A unique ID, which distinguishes nodes with the same name.
     public var id: String
-    /// Where it is reached.
+    /// The advertised address.
     public var address: String
-    /// Other addresses by their use, such as `wan`.
+    /// Additional addresses by tag, such as `wan`.
     public var taggedAddresses: [String: String]
-    /// What its owner says of it.
+    /// Key-value metadata.
     public var metadata: [String: String]
 
-    /// A machine.
+    /// Creates a node.
     public init(
         name: String, id: String = "", address: String,
         taggedAddresses: [String: String] = [:], metadata: [String: String] = [:]
@@ -38,29 +38,29 @@ public struct ServiceNode: Sendable {
     }
 }
 
-/// One of the programs that make up a service.
+/// An instance of a service.
 public struct ServiceInstance: Sendable {
-    /// How well it is, the best first.
+    /// A health status, ordered from best to worst.
     public enum Status: String, Sendable, CaseIterable {
         case passing, warning, critical
-        /// Taken out of service by hand.
+        /// Maintenance mode takes the instance out of service.
         case maintenance
     }
 
-    /// A check with its last result.
+    /// A health check with its latest result.
     public struct Check: Sendable {
-        /// What tells it from the others of the instance.
+        /// The check ID, which is unique within the instance.
         public var id: String
-        /// What people call it.
+        /// The display name.
         public var name: String
-        /// The last result.
+        /// The current status.
         public var status: Status
-        /// What its owner says of it.
+        /// A description for operators.
         public var notes: String
-        /// What it wrote.
+        /// The check's output.
         public var output: String
 
-        /// A check.
+        /// Creates a check.
         public init(
             id: String, name: String, status: Status, notes: String = "", output: String = ""
         ) {
@@ -72,14 +72,14 @@ public struct ServiceInstance: Sendable {
         }
     }
 
-    /// An address with a port.
+    /// A host and port.
     public struct Address: Sendable {
-        /// The host.
+        /// A host name or IP address.
         public var host: String
-        /// The port.
+        /// The port number.
         public var port: Int
 
-        /// An address.
+        /// Creates an address.
         public init(host: String, port: Int) {
             self.host = host
             self.port = port
@@ -88,28 +88,28 @@ public struct ServiceInstance: Sendable {
 
     /// The service's name.
     public var service: String
-    /// What tells it from the others on its node.
+    /// The instance ID, which is unique on its node.
     public var id: String
-    /// Where it runs.
+    /// The node that hosts the instance.
     public var node: ServiceNode
-    /// Its own address; empty if it is the node's.
+    /// The instance's address; empty if it is the node's.
     public var address: String
-    /// Its port.
+    /// The advertised port.
     public var port: Int
-    /// Words to choose by.
+    /// Tags for filtering.
     public var tags: [String]
-    /// How well it is.
+    /// The aggregated health status.
     public var status: Status
-    /// What its owner says of it.
+    /// Key-value metadata.
     public var metadata: [String: String]
-    /// Other addresses by their use.
+    /// Additional addresses by tag.
     public var taggedAddresses: [String: Address]
-    /// Its own checks and its node's.
+    /// The checks of the instance and of its node.
     public var checks: [Check]
-    /// How much of the load it takes while it is passing, and while it is warning.
+    /// The load-balancing weight in the passing and warning states.
     public var weights: (passing: Int, warning: Int)
 
-    /// An instance.
+    /// Creates an instance.
     public init(
         service: String, id: String, node: ServiceNode, address: String = "", port: Int,
         tags: [String] = [], status: Status = .passing, metadata: [String: String] = [:],

@@ -1,13 +1,11 @@
-/// What the functions of templates ask for. The caller answers from what it has, and may note what
-/// it was asked: that is what a template depends on. While a template renders, answers should stay the
-/// same.
+/// The data source of template functions. An implementation responds from its cache, and may record
+/// the queries as the template's dependencies. Results should not change during one rendering.
 ///
-/// Keys come without a slash in front, whatever the dialect; where they stand in the store is the
-/// caller's business.
+/// Keys have no leading slash in either dialect; the implementation maps them to keys in the store.
 public protocol TemplateData {
     /// The pair under a key; nil if there is none.
     func pair(under key: [UInt8]) -> Answer<StoredPair?>
-    /// All pairs whose keys begin like this, in the keys' order.
+    /// All pairs under a key prefix, in key order.
     func pairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]>
 
     /// The pair that is stored with a slash before the key. Its `key` includes that slash.
@@ -17,75 +15,75 @@ public protocol TemplateData {
 
     /// The names of all services with the tags of their instances.
     func services() -> Answer<[ServiceSummary]>
-    /// All instances of a service, healthy or not; none if nobody knows it.
+    /// All instances of a service, healthy or not; empty for an unknown service.
     func instances(of service: String) -> Answer<[ServiceInstance]>
-    /// All machines.
+    /// All nodes.
     func nodes() -> Answer<[ServiceNode]>
-    /// The name of the machine on which the template is rendered.
+    /// The name of the node on which the template is rendered.
     var ownNode: String { get }
-    /// What the place where all of them stand is called.
+    /// The name of the local datacenter.
     var datacenter: String { get }
 
     /// A file's contents; nil if there is none.
     func file(_ path: String) -> Answer<[UInt8]?>
-    /// Whether there is a file or a folder.
+    /// Whether a file or directory exists.
     func exists(_ path: String) -> Answer<Bool>
-    /// A variable of the environment; nil if it isn't set.
+    /// An environment variable; nil if it is not set.
     func environment(_ name: String) -> [UInt8]?
-    /// The time.
+    /// The current time.
     var now: Moment { get }
     /// The addresses of this machine's interfaces.
     func interfaces() -> Answer<[InterfaceAddress]>
-    /// The addresses behind a host's name; none if nobody knows it.
+    /// The IP addresses of a host name; empty if it does not resolve.
     func addresses(of host: String) -> Answer<[String]>
-    /// The servers behind a service's name in DNS, such as `_http._tcp.example.com`.
+    /// The SRV records of a name such as `_http._tcp.example.com`.
     func servers(of name: String) -> Answer<[ServerRecord]>
 }
 
-/// What comes of a question.
+/// The result of a data lookup.
 public enum Answer<Value> {
-    /// The answer is known.
+    /// The data is available.
     case known(Value)
-    /// Nobody knows yet. The template waits, and the caller may now go and ask.
+    /// The data has not been fetched yet. The template waits, and the caller can start fetching it.
     case notYet
-    /// This isn't answered here; with the reason and what to do instead.
+    /// The lookup is not supported or not allowed; the string has the reason and a remedy.
     case refused(String)
 }
 
 extension TemplateData {
     private static var noNames: String {
-        "names of hosts aren't looked up here; write addresses into the store"
+        "this DNS lookup is not supported; use service, or keep the addresses in the store"
     }
 
-    /// None, for stores whose keys never begin with a slash.
+    /// The default finds nothing, which suits stores whose keys never begin with a slash.
     public func rootedPair(under key: [UInt8]) -> Answer<StoredPair?> { .known(nil) }
-    /// None, for stores whose keys never begin with a slash.
+    /// The default finds nothing, which suits stores whose keys never begin with a slash.
     public func rootedPairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> { .known([]) }
 
-    /// Refused, unless the caller looks names up.
+    /// The default rejects the lookup.
     public func addresses(of host: String) -> Answer<[String]> { .refused(Self.noNames) }
-    /// Refused, unless the caller looks names up.
+    /// The default rejects the lookup.
     public func servers(of name: String) -> Answer<[ServerRecord]> { .refused(Self.noNames) }
 }
 
 /// A key with its value.
 public struct StoredPair: Sendable {
-    /// Without a slash in front.
+    /// The key, without a leading slash.
     public var key: [UInt8]
-    /// Any bytes.
+    /// The value, which need not be UTF-8.
     public var value: [UInt8]
-    /// The revision that made the key.
+    /// The revision that created the key.
     public var creationRevision: UInt64
-    /// The revision that wrote the value.
+    /// The revision that last modified the key.
     public var modificationRevision: UInt64
-    /// How often it has been locked, for stores that count that.
+    /// Consul's `LockIndex`: how often the key has been locked.
     public var lockIndex: UInt64
-    /// A number that its writer added, for stores that keep one.
+    /// Consul's `Flags`: an opaque number that the writer sets.
     public var flags: UInt64
-    /// The session or lease that holds it.
+    /// The session or lease that holds the key.
     public var session: String
 
-    /// A pair; what a store doesn't have stays empty.
+    /// Creates a pair. Fields that a store does not have default to zero or empty.
     public init(
         key: [UInt8], value: [UInt8], creationRevision: UInt64 = 0,
         modificationRevision: UInt64 = 0, lockIndex: UInt64 = 0, flags: UInt64 = 0,
@@ -103,18 +101,18 @@ public struct StoredPair: Sendable {
 
 /// An address of one of this machine's interfaces.
 public struct InterfaceAddress: Sendable {
-    /// The interface: `eth0`.
+    /// The interface name, such as `eth0`.
     public var interface: String
-    /// `192.0.2.1` or `2001:db8::1`.
+    /// The IP address, such as `192.0.2.1` or `2001:db8::1`.
     public var address: String
-    /// How many bits belong to the network.
+    /// The length of the network prefix in bits.
     public var prefixLength: Int
-    /// What the system says of the interface: `up`, `loopback`, `broadcast`, `multicast`.
+    /// The interface flags: `up`, `loopback`, `broadcast` and `multicast`.
     public var flags: Set<String>
-    /// Whether traffic to the rest of the world leaves here.
+    /// Whether the default route uses this interface.
     public var hasDefaultRoute: Bool
 
-    /// An address with its interface.
+    /// Creates an interface address.
     public init(
         interface: String, address: String, prefixLength: Int, flags: Set<String> = ["up"],
         hasDefaultRoute: Bool = false
@@ -127,18 +125,18 @@ public struct InterfaceAddress: Sendable {
     }
 }
 
-/// A server as an SRV record names it.
+/// A DNS SRV record.
 public struct ServerRecord: Sendable {
-    /// Its name, with a dot at the end.
+    /// The target host name, with a trailing dot.
     public var target: String
-    /// Its port.
+    /// The target port.
     public var port: UInt16
-    /// Lower ones are asked first.
+    /// Clients try lower priorities first.
     public var priority: UInt16
-    /// How much of the load it takes among those of its priority.
+    /// The share of the load among records of the same priority.
     public var weight: UInt16
 
-    /// A record.
+    /// Creates a record.
     public init(target: String, port: UInt16, priority: UInt16, weight: UInt16) {
         self.target = target
         self.port = port

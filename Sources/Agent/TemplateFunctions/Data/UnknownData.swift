@@ -1,4 +1,5 @@
-/// Data of which nothing has been fetched yet; also where only the functions' names matter.
+/// A data source in which nothing has been fetched yet. It is also used to enumerate function
+/// names.
 struct UnknownData: TemplateData {
     let ownNode = ""
     let datacenter = ""

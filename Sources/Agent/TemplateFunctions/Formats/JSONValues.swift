@@ -1,18 +1,18 @@
 import GoTemplate
 import JSONCoding
 
-/// JSON as templates see it: every number is a floating-point one.
+/// Converts JSON to template values. As in Go, every number becomes a float.
 enum JSONValues {
-    /// What a text stands for.
+    /// Parses a JSON document.
     static func read(_ text: [UInt8]) throws(Failure) -> Value {
         do throws(JSONReader.Fault) {
-            // Whatever isn't UTF-8 becomes a character that says so.
+            // Invalid UTF-8 becomes the replacement character.
             let text = Texts.map(text) { $0 }
             return value(
                 of: try JSONNode.parse(
                     text, maxDepth: Meter.maxValueDepth, requiring: .finiteNumbers))
         } catch {
-            throw Failure("the text isn't JSON: \(error)")
+            throw Failure("invalid JSON: \(error)")
         }
     }
 

@@ -1,15 +1,15 @@
 import GoTemplate
 import TextDecoding
 
-/// Writes values as Go's `encoding/json` does: keys in order, and `<`, `>`, `&` escaped unless told
-/// otherwise.
+/// Serializes values as Go's `encoding/json` does: with sorted keys, and by default with `<`, `>`
+/// and `&` escaped.
 struct JSONWriter {
     private var out: BoundedText
     private let escapesHTML: Bool
     private let isPretty: Bool
     private let meter: Meter
 
-    /// A value as text.
+    /// Serializes a value.
     static func text(
         of value: Value, escapesHTML: Bool = true, isPretty: Bool = false, _ meter: Meter
     ) throws(Failure) -> [UInt8] {
@@ -20,7 +20,7 @@ struct JSONWriter {
         return writer.out.bytes
     }
 
-    /// A function that writes whatever it is given.
+    /// A template function that serializes its argument.
     static func function(escapesHTML: Bool, isPretty: Bool) -> Function {
         Function(.any) { call in
             .text(
@@ -31,7 +31,7 @@ struct JSONWriter {
     }
 
     private mutating func write(_ value: Value, depth: Int) throws(Failure) {
-        // Values may stand in each other many times over.
+        // Stop at the limit, because shared elements can make the output exponentially large.
         guard !out.isFull else { return }
         switch value {
         case .null: out.append("null")
@@ -39,7 +39,9 @@ struct JSONWriter {
         case .integer(let number, _): out.append(String(number))
         case .unsigned(let number, _): out.append(String(number))
         case .float(let number):
-            guard number.isFinite else { throw Failure("JSON has no \(FloatText.text(number))") }
+            guard number.isFinite else {
+                throw Failure("JSON cannot represent \(FloatText.text(number))")
+            }
             out.append(Self.text(of: number))
         case .text(let text): write(text)
         case .list(let list):
@@ -47,7 +49,7 @@ struct JSONWriter {
                 try writer.write(element, depth: depth + 1)
             }
         case .map(let map):
-            // By the keys' texts: 10 comes before 9.
+            // Keys are sorted as strings, so 10 precedes 9.
             let members = map.entries
                 .map { entry in (name: entry.key.value.printed(meter), value: entry.value) }
                 .sorted { $0.name.lexicographicallyPrecedes($1.name) }
@@ -57,7 +59,7 @@ struct JSONWriter {
             if let number = object.number { return try write(number, depth: depth) }
             try write(object.fields.map { (Array($0.name.utf8), $0.value) }, depth)
         case .sequence, .function:
-            throw Failure("JSON has nothing for a value of type \(public: value.typeName)")
+            throw Failure("JSON cannot represent a value of type \(public: value.typeName)")
         }
     }
 
@@ -91,7 +93,7 @@ struct JSONWriter {
         out.append(repeating: 0x20, count: 2 * depth)
     }
 
-    /// Exponents only where a number is very large or very small.
+    /// Formats a number, with an exponent only if it is very large or very small.
     private static func text(of number: Double) -> String {
         let isPlain = number == 0 || (number.magnitude >= 1e-6 && number.magnitude < 1e21)
         guard !isPlain else { return FloatText.text(number, shape: "f") }

@@ -1,17 +1,18 @@
 import GoTemplate
 import TextDecoding
 
-/// Writes maps as TOML: plain values first, then tables, each in the order of the keys.
+/// Serializes maps as TOML: plain values first, then tables, each in key order.
 struct TOMLWriter {
     private var out: BoundedText
     private let meter: Meter
 
-    /// A map or an object as a document.
+    /// Serializes a map or object as a document.
     static func text(of value: Value, _ meter: Meter) throws(Failure) -> [UInt8] {
         var writer = TOMLWriter(
             out: BoundedText(maxBytes: meter.limits.textBytes), meter: meter)
         guard let members = writer.members(of: value) else {
-            throw Failure("a TOML document is a map, not a value of type \(public: value.typeName)")
+            throw Failure(
+                "a TOML document must be a map, not a value of type \(public: value.typeName)")
         }
         try writer.write(members, under: [])
         return writer.out.bytes
@@ -19,7 +20,8 @@ struct TOMLWriter {
 
     private typealias Member = (name: [UInt8], value: Value)
 
-    /// What a table holds; nil for anything else. Nothing stands for nil in TOML.
+    /// The entries of a table; nil if the value is not one. Nil values are omitted, because TOML
+    /// has no null.
     private func members(of value: Value) -> [Member]? {
         let all: [Member]
         switch value {
@@ -32,7 +34,7 @@ struct TOMLWriter {
         return all.filter { $0.value.type != nil }
     }
 
-    /// The tables of a list that holds nothing else.
+    /// The tables of a list; nil unless it is a non-empty list of only tables.
     private func tables(of value: Value) -> [[Member]]? {
         let tables = value.elements.compactMap(members)
         return tables.isEmpty || tables.count < value.elements.count ? nil : tables
@@ -79,7 +81,7 @@ struct TOMLWriter {
         out.append(end + "\n")
     }
 
-    /// A value on the line of its key.
+    /// Writes an inline value.
     private mutating func write(_ value: Value) throws(Failure) {
         guard !out.isFull else { return }
         switch value {
@@ -104,7 +106,7 @@ struct TOMLWriter {
             }
             let members = members(of: value) ?? []
             out.append("{")
-            // Tables stand behind the rest here, too.
+            // Tables follow the other values in an inline table too.
             let ordered =
                 members.filter { !isTable($0.value) } + members.filter { isTable($0.value) }
             for (place, member) in ordered.enumerated() {
@@ -114,9 +116,9 @@ struct TOMLWriter {
                 try write(member.value)
             }
             out.append("}")
-        case .null: throw Failure("a list in TOML can't hold nil")
+        case .null: throw Failure("a TOML array cannot contain nil")
         case .sequence, .function:
-            throw Failure("TOML has nothing for a value of type \(public: value.typeName)")
+            throw Failure("TOML cannot represent a value of type \(public: value.typeName)")
         }
     }
 

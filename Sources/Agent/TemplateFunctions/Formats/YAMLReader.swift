@@ -2,9 +2,9 @@ import GoTemplate
 import JSONCoding
 import YAMLParsing
 
-/// Reads YAML with libyaml into what templates see.
+/// Converts YAML to template values, using libyaml.
 enum YAMLReader {
-    /// What a text's first document stands for.
+    /// Parses the first document.
     static func read(_ text: [UInt8], _ meter: Meter) throws(Failure) -> Value {
         var reader = YAMLTreeReader(text, maxDepth: Meter.maxValueDepth)
         let root: YAMLNode?
@@ -24,10 +24,10 @@ enum YAMLReader {
         case .excessiveAliasing:
             Failure("the YAML's \(public: error.summary); use fewer", isLimit: true)
         case .undefinedAlias(let name):
-            Failure("the YAML refers to *\(name), which isn't marked before")
+            Failure("the YAML alias *\(name) has no preceding anchor")
         case .encoding, .syntax, .aliasNotAllowed, .duplicateKey, .secondDocument:
             Failure(
-                "the text isn't YAML: \(public: error.summary) (line \(public: error.line) of it)")
+                "invalid YAML: \(public: error.summary) (line \(public: error.line) of the value)")
         }
     }
 
@@ -50,14 +50,14 @@ enum YAMLReader {
         var entries: [Map.Entry] = []
         for pair in pairs {
             guard !pair.key.isMergeKey else {
-                throw Failure("the YAML has a << without a map behind it; write <<: *name")
+                throw Failure("the YAML merge key << needs a map; write <<: *name")
             }
             let key = try Self.value(of: pair.key, meter)
             let value = try Self.value(of: pair.value, meter)
             switch key {
             case .integer(let number, _): entries.append((.integer(number), value))
             case .text(let text): entries.append((.text(text), value))
-            case .list, .map: throw Failure("the YAML has a list or a map for a key; write a word")
+            case .list, .map: throw Failure("a YAML key is a list or a map; use a scalar")
             default: entries.append((.text(key.written(meter)), value))
             }
         }
@@ -77,7 +77,7 @@ enum YAMLReader {
         case "!!int", "!!bool", "!!null": return YAMLScalar.value(of: text)
         case "!!binary":
             guard let bytes = Base64.decode(Array(text.utf8)) else {
-                throw Failure("the YAML has a !!binary that isn't base64")
+                throw Failure("a YAML !!binary value is not valid base64")
             }
             return .text(bytes)
         default: return .string(text)

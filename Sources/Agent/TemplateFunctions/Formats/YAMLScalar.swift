@@ -1,7 +1,7 @@
 import GoTemplate
 
-/// What a word of YAML's stands for when it has no quotes. The rules are YAML 1.1's, as Go's usual
-/// package has them: `yes` is true, `010` is eight.
+/// Resolves plain (unquoted) YAML scalars by the rules of YAML 1.1, as go-yaml does: `yes` is true,
+/// and `010` is eight.
 enum YAMLScalar {
     private enum Word {
         case bool(Bool)
@@ -42,7 +42,7 @@ enum YAMLScalar {
         return words
     }()
 
-    /// The value of a word; a text if it is nothing else.
+    /// The value of a plain scalar; a string if it matches no other type.
     static func value(of text: String) -> Value {
         if let word = words[text] { return word.value }
         guard let first = text.utf8.first, "+-.0123456789".utf8.contains(first) else {
@@ -61,7 +61,7 @@ enum YAMLScalar {
         return .float(number)
     }
 
-    /// Whether a text would be taken for something else without quotes.
+    /// Whether a string would be parsed as another type without quotes.
     static func needsQuotes(_ text: String) -> Bool {
         if isDate(text) || isBase60(text) { return true }
         if case .text = value(of: text) { return false }
@@ -99,7 +99,7 @@ enum YAMLScalar {
             && text.utf8.contains { $0 >= 0x30 && $0 <= 0x39 }
     }
 
-    /// `2006-1-2`, perhaps with a time.
+    /// Whether a string is a date such as `2006-1-2`, with an optional time.
     static func isDate(_ text: String) -> Bool {
         let parts = text.split(separator: "-", maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3, parts[0].utf8.count == 4, isNumber(parts[0], upTo: 9_999),
@@ -124,7 +124,7 @@ enum YAMLScalar {
         return Int(text).map { $0 <= limit } ?? false
     }
 
-    /// `12:30`, which other readers take for a number to the base of sixty.
+    /// Whether a string such as `12:30` is a base-60 number to other YAML 1.1 parsers.
     private static func isBase60(_ text: String) -> Bool {
         let parts = text.drop { $0 == "+" || $0 == "-" }
             .split(separator: ":", omittingEmptySubsequences: false)

@@ -3,10 +3,10 @@ import GoTemplate
 import JSONCoding
 import TextDecoding
 
-/// Writes values as YAML with libyaml, in the style of Go's usual package: lists aren't indented, and
-/// texts have quotes only where they would be taken for something else.
+/// Serializes values as YAML with libyaml, in the style of go-yaml: lists are not indented, and
+/// strings are quoted only if they would be parsed as another type.
 struct YAMLWriter {
-    /// What libyaml has written so far.
+    /// The buffer that libyaml writes to.
     private final class Output {
         var text: BoundedText
         init(maxBytes: Int) { text = BoundedText(maxBytes: maxBytes) }
@@ -16,12 +16,12 @@ struct YAMLWriter {
     private let output: Output
     private let meter: Meter
 
-    /// A value as a document.
+    /// Serializes a value as a document.
     static func text(of value: Value, _ meter: Meter) throws(Failure) -> [UInt8] {
         let writer = YAMLWriter(
             output: Output(maxBytes: meter.limits.textBytes), meter: meter)
         guard yaml_emitter_initialize(writer.emitter) == 1 else {
-            preconditionFailure("libyaml has no memory for an emitter")
+            preconditionFailure("libyaml cannot allocate an emitter")
         }
         defer {
             yaml_emitter_delete(writer.emitter)
@@ -39,7 +39,7 @@ struct YAMLWriter {
         try writer.emit { yaml_stream_start_event_initialize(&$0, YAML_UTF8_ENCODING) }
         try writer.emit { yaml_document_start_event_initialize(&$0, nil, nil, nil, 1) }
         try writer.write(value)
-        // Otherwise three dots would follow a text that ends with empty lines.
+        // Otherwise libyaml would write `...` after a string that ends with blank lines.
         writer.emitter.pointee.open_ended = 0
         try writer.emit { yaml_document_end_event_initialize(&$0, 1) }
         writer.emitter.pointee.open_ended = 0
@@ -50,10 +50,10 @@ struct YAMLWriter {
     private func emit(_ make: (inout yaml_event_t) -> Int32) throws(Failure) {
         try meter.spend(1)
         var event = yaml_event_t()
-        guard make(&event) == 1 else { throw Failure("YAML has nothing for such a text") }
+        guard make(&event) == 1 else { throw Failure("YAML cannot represent this string") }
         guard yaml_emitter_emit(emitter, &event) == 1 else {
             try meter.check(byteCount: output.text.bytes.count)
-            throw Failure("this can't be written as YAML")
+            throw Failure("cannot serialize the value as YAML")
         }
     }
 
@@ -79,10 +79,10 @@ struct YAMLWriter {
         case .object(let object):
             if let text = object.text { return try write(Array(text.utf8)) }
             if let number = object.number { return try write(number) }
-            // Fields have small letters there.
+            // go-yaml writes field names in lower case.
             try write(object.fields.map { (.string($0.name.lowercased()), $0.value) })
         case .sequence, .function:
-            throw Failure("YAML has nothing for a value of type \(public: value.typeName)")
+            throw Failure("YAML cannot represent a value of type \(public: value.typeName)")
         }
     }
 
@@ -133,8 +133,8 @@ struct YAMLWriter {
     }
 }
 
-/// The order of keys in YAML that is written: numbers by their value, also within texts, and letters
-/// behind everything else.
+/// The order of keys in YAML output: digits within strings compare numerically, and letters sort
+/// after all other characters.
 enum YAMLKeyOrder {
     static func precedes(_ left: Map.Key, _ right: Map.Key) -> Bool {
         guard case .text(let left) = left, case .text(let right) = right else {
@@ -150,7 +150,7 @@ enum YAMLKeyOrder {
         guard !first.isLetter, !second.isLetter else {
             return first.isLetter == second.isLetter ? first < second : second.isLetter
         }
-        // A zero within a number counts as a digit, not as the beginning of another number.
+        // A zero within a number is a significant digit, not a leading zero.
         let isWithin =
             (first == "0" || second == "0")
             && left[..<place].reversed().prefix { $0.isDigit }.contains { $0 != "0" }

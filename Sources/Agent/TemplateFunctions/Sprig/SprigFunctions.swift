@@ -1,14 +1,14 @@
 import GoTemplate
 
-/// The functions of sprig, a library that several tools share. consul-template has them with `sprig_` in
-/// front. They take almost anything for a text or a number.
+/// The functions of the sprig library, which consul-template provides with the prefix `sprig_`.
+/// They coerce almost any value to a string or number.
 struct SprigFunctions {
-    /// What consul-template puts in front of their names.
+    /// The prefix of their names in consul-template.
     static let prefix = "sprig_"
 
     let data: any TemplateData
 
-    /// By their names in sprig.
+    /// The functions by their unprefixed names.
     var table: FunctionTable {
         FunctionTable(joining: [
             SprigTexts.functions, SprigTexts.expressions, SprigWords.functions,
@@ -21,7 +21,7 @@ struct SprigFunctions {
 }
 
 extension Value {
-    /// Whether two values are the same in type and contents.
+    /// Whether two values are deeply equal in type and contents.
     func isSame(as other: Value, _ meter: Meter) throws(Failure) -> Bool {
         try meter.spend(1)
         switch (self, other) {

@@ -1,15 +1,15 @@
 import GoTemplate
 
-/// sprig's functions on lists. They make new lists and leave the old ones as they are.
+/// sprig's list functions. They return new lists and do not modify their arguments.
 enum SprigLists {
     private static func elements(_ value: Value) throws(Failure) -> [Value] {
         guard case .list(let list) = value else {
-            throw Failure("it takes a list, not a value of type \(public: value.typeName)")
+            throw Failure("expected a list, found a value of type \(public: value.typeName)")
         }
         return list.elements
     }
 
-    /// A function of a list alone.
+    /// Builds a function whose only argument is a list.
     private static func changing(
         _ change: @escaping ([Value], Meter) throws(Failure) -> Value
     ) -> Function {
@@ -38,7 +38,8 @@ enum SprigLists {
             call.arguments.count > 2 ? SprigNumbers.integer(call.arguments[2]) : Int64(list.count)
         guard start >= 0, start <= end, end <= list.count else {
             throw Failure(
-                "the list has \(list.count) elements, and nothing from \(start) to \(end)")
+                "the range \(start) to \(end) is out of bounds for a list of \(list.count) elements"
+            )
         }
         return .list(List(Array(list[Int(start)..<Int(end)])))
     }
@@ -46,7 +47,7 @@ enum SprigLists {
     private static func chunks(_ call: Function.Call) throws(Failure) -> Value {
         let list = try elements(call.arguments[1])
         let size = call.integer(0)
-        guard size > 0 else { throw Failure("a part has at least one element") }
+        guard size > 0 else { throw Failure("the chunk size must be at least 1") }
         let step = Int(min(size, Int64(max(1, list.count))))
         let parts = stride(from: 0, to: list.count, by: step).map { start in
             Value.list(List(Array(list[start..<min(start + step, list.count)])))
@@ -54,7 +55,8 @@ enum SprigLists {
         return .list(List(parts, of: .list(.any)))
     }
 
-    /// Functions that there also are with `must` in front: errors are never hidden here.
+    /// The functions that also have a `must` variant. Both are identical, because errors are never
+    /// suppressed here.
     private static var common: FunctionTable {
         [
             "append": Function(.any, .any) { call in

@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// sprig's functions on maps. Keys come in order, where Go leaves it to chance.
+/// sprig's map functions. Keys are sorted, whereas Go's order is random.
 enum SprigMaps {
     private static func merged(overrides: Bool) -> Function {
         Function(.textMap, others: .textMap) { call in
@@ -12,7 +12,7 @@ enum SprigMaps {
         }
     }
 
-    /// Only those entries whose names are listed, or only the others.
+    /// Keeps only the listed keys (`pick`), or only the others (`omit`).
     private static func filtered(keepsListed: Bool) -> Function {
         Function(.textMap, others: .text) { call in
             let names = Set(call.arguments.dropFirst().map(\.bytes))
@@ -24,15 +24,15 @@ enum SprigMaps {
         }
     }
 
-    /// The value at the end of a path of names; the default stands before the map.
+    /// The value at a path of keys. The last two arguments are the default and the map.
     private static func dig(_ call: Function.Call) throws(Failure) -> Value {
         guard call.arguments.count >= 3, let map = call.arguments.last else {
-            throw Failure("it takes names, a default and a map")
+            throw Failure("expected keys, a default and a map")
         }
         var value = map
         for name in call.arguments.dropLast(2) {
             guard case .map(let map) = value else {
-                throw Failure("there is no map to look for \(name.name) in")
+                throw Failure("cannot look up \(name.name) in a value that is not a map")
             }
             guard let next = map[.text(name.bytes)] else {
                 return call.arguments[call.arguments.count - 2]

@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// sprig's functions on numbers. What isn't a number counts as zero.
+/// sprig's number functions. A non-numeric value is treated as zero.
 enum SprigNumbers {
     static func integer(_ value: Value) -> Int64 {
         switch value.plain {
@@ -50,12 +50,12 @@ enum SprigNumbers {
         }
     }
 
-    /// The nearest decimal number of 15 digits: 0.1 and 0.2 are 0.3.
+    /// Rounds to 15 significant digits, so that 0.1 + 0.2 is 0.3.
     private static func decimal(_ number: Double) -> Double {
         Double(FloatText.text(number, shape: "e", precision: 14)) ?? number
     }
 
-    /// Numbers up to an end that doesn't belong to them.
+    /// The numbers from `start` up to but not including `end`.
     private static func steps(
         _ start: Int64, _ end: Int64, _ step: Int64, _ meter: Meter
     ) throws(Failure) -> [Value] {
@@ -71,7 +71,7 @@ enum SprigNumbers {
         return numbers
     }
 
-    /// `seq 5`, `seq 2 5` and `seq 2 3 9`, with both ends.
+    /// `seq 5`, `seq 2 5` and `seq 2 3 9`, whose bounds are inclusive.
     private static func sequence(_ call: Function.Call) throws(Failure) -> Value {
         try call.checkCount(atMost: 3)
         let numbers = call.arguments.indices.map(call.integer)

@@ -3,9 +3,9 @@ import GoTemplate
 import JSONCoding
 import TextDecoding
 
-/// sprig's functions on texts. The text comes last.
+/// sprig's string functions, which take the string last.
 enum SprigTexts {
-    /// Each value between quotation marks; nil leaves nothing.
+    /// Quotes each argument and joins them with spaces, skipping nil.
     private static func quoted(_ call: Function.Call, _ quote: ([UInt8]) -> [UInt8]) -> Value {
         let values = call.arguments.filter { $0.type != nil }.map { quote($0.written(call.meter)) }
         return .text(Texts.join(values, [0x20]))
@@ -16,14 +16,14 @@ enum SprigTexts {
         return pad + (try Texts.replace(call.text(1), [0x0a], by: [0x0a] + pad, call.meter))
     }
 
-    /// A number of pieces that a text can have.
+    /// Validates a repeat count against the string size limit.
     private static func count(_ number: Int64, _ meter: Meter) throws(Failure) -> Int {
-        guard number >= 0 else { throw Failure("it takes no negative number") }
+        guard number >= 0 else { throw Failure("the count must not be negative") }
         try meter.check(byteCount: Int(clamping: number))
         return Int(number)
     }
 
-    /// The texts in a list; one of anything else.
+    /// The elements of a list as strings; any other value is a list of one.
     static func texts(_ value: Value, _ meter: Meter) -> [[UInt8]] {
         guard case .list(let list) = value else {
             return value.type == nil ? [] : [value.written(meter)]
@@ -31,7 +31,7 @@ enum SprigTexts {
         return list.elements.filter { $0.type != nil }.map { $0.written(meter) }
     }
 
-    /// The pieces under `_0`, `_1` and so on.
+    /// A map of the substrings under the keys `_0`, `_1` and so on.
     private static func numbered(_ pieces: [[UInt8]]) -> Value {
         .map(
             Map(
@@ -39,7 +39,7 @@ enum SprigTexts {
         )
     }
 
-    /// What lies between two places; a place outside the text is an error, as in Go.
+    /// The substring between two offsets. A start beyond the end is an error, as in Go.
     private static func part(
         _ text: [UInt8], _ start: Int64, _ end: Int64
     ) throws(Failure) -> Value {
@@ -47,7 +47,8 @@ enum SprigTexts {
         let last = end < 0 || end > text.count ? Int64(text.count) : end
         guard first <= last else {
             throw Failure(
-                "the text has \(text.count) bytes, and nothing between \(first) and \(last)")
+                "the range \(first) to \(last) is out of bounds for a string of \(text.count) bytes"
+            )
         }
         return .text(Array(text[Int(first)..<Int(last)]))
     }
@@ -124,7 +125,8 @@ enum SprigTexts {
         ]
     }
 
-    /// Each also under the name that stands for the same with errors: errors are never hidden here.
+    /// The regular expression functions. Their `must` variants are identical, because errors are
+    /// never suppressed here.
     static var expressions: FunctionTable {
         func matches(_ call: Function.Call, upTo count: Int64) throws(Failure) -> [Range<Int>] {
             try MeteredExpression(call.text(0), call.meter)
@@ -167,7 +169,8 @@ enum SprigTexts {
         return table
     }
 
-    /// The pieces between matches, so many at most. An empty match at the very beginning parts nothing.
+    /// The substrings between matches, at most `count` of them. An empty match at the start does
+    /// not split.
     private static func split(
         _ text: [UInt8], at matches: [Range<Int>], into count: Int64
     ) -> [[UInt8]] {
@@ -179,7 +182,7 @@ enum SprigTexts {
             pieces.append(Array(text[place..<match.lowerBound]))
             place = match.upperBound
         }
-        // Behind an empty match at the end nothing is left to stand alone.
+        // An empty match at the end does not produce an empty last substring.
         if place == text.count, matches.last?.isEmpty ?? false, !pieces.isEmpty { return pieces }
         return pieces + [Array(text[place...])]
     }

@@ -1,11 +1,11 @@
 import GoTemplate
 import Settings
 
-/// sprig's functions on times.
+/// sprig's date and time functions.
 struct SprigTimes {
     let data: any TemplateData
 
-    /// A time, or seconds since 1970; anything else is now.
+    /// Converts a time or a Unix timestamp; any other value means the current time.
     private func moment(_ value: Value) -> Moment {
         if case .object(let object) = value, let time = object as? TimeValue { return time.moment }
         var moment = data.now
@@ -23,14 +23,15 @@ struct SprigTimes {
         switch zone {
         case "Local": return .text(try TimeLayout.format(moment, layout, meter))
         case "UTC", "": return .text(try TimeLayout.format(moment.inUTC, layout, meter))
-        default: throw Failure("no time zones but UTC and Local are known; \(zone) isn't")
+        default: throw Failure("the time zone \(zone) is not supported; use UTC or Local")
         }
     }
 
     private func modify(_ call: Function.Call) throws(Failure) -> Value {
         guard let change = GoDuration.signedNanoseconds(call.string(0)) else {
             throw Failure(
-                "\(Quoting.quote(call.string(0))) is no length of time; write 90m or -1.5h")
+                "\(Quoting.quote(call.string(0))) is not a valid duration; write it as 90m or -1.5h"
+            )
         }
         var moment = moment(call.arguments[1])
         let sum = Int64(moment.nanoseconds) + change % Durations.second
@@ -84,14 +85,14 @@ struct SprigTimes {
 enum Durations {
     static let second: Int64 = 1_000_000_000
 
-    /// The largest unit alone.
+    /// Formats a duration in its largest unit only.
     static func rounded(_ nanoseconds: Int64) -> String {
         let seconds = nanoseconds.magnitude / UInt64(second)
         let isWhole = nanoseconds.magnitude % UInt64(second) == 0
         let units: [(UInt64, String)] = [
             (31_536_000, "y"), (2_592_000, "mo"), (86_400, "d"), (3_600, "h"), (60, "m"), (1, "s"),
         ]
-        // Exactly one of a unit still counts in the smaller one.
+        // A duration of exactly one unit is expressed in the next smaller unit.
         for (length, name) in units where seconds > length || (seconds == length && !isWhole) {
             return "\(seconds / length)\(name)"
         }

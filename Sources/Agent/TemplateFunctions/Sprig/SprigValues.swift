@@ -1,8 +1,8 @@
 import GoTemplate
 
-/// sprig's functions that choose, convert and describe values.
+/// sprig's functions for defaults, conversion and reflection.
 enum SprigValues {
-    /// What Go's reflection calls the type's kind.
+    /// The value's `reflect.Kind` in Go.
     private static func kind(of value: Value) -> String {
         switch value {
         case .null: "invalid"
@@ -35,7 +35,7 @@ enum SprigValues {
                 call.arguments[call.arguments[2].isTrue ? 0 : 1]
             },
             "fail": Function(.text) { throw Failure("\($0.string(0))") },
-            // Nothing here changes a map or list that another name stands for.
+            // No function here mutates a shared map or list, so no copy is needed.
             "deepCopy": copy, "mustDeepCopy": copy,
             "deepEqual": Function(.any, .any) { call in
                 .bool(try call.arguments[0].isSame(as: call.arguments[1], call.meter))

@@ -1,9 +1,9 @@
 import GoTemplate
 import TextDecoding
 
-/// sprig's functions on the words of a text.
+/// sprig's functions for case conversion and word wrapping.
 enum SprigWords {
-    /// The words of a name, however they are joined: `HTTPServer-name` has three.
+    /// Splits an identifier at separators and case changes: `HTTPServer-name` has three words.
     static func words(of text: [UInt8]) -> [[UnicodeScalar]] {
         let scalars = Characters(text).map(\.scalar)
         var words: [[UnicodeScalar]] = []
@@ -30,7 +30,7 @@ enum SprigWords {
         scalars.flatMap { Array(String($0).utf8) }
     }
 
-    /// Small letters with a sign between the words.
+    /// Builds a function that joins the lower-case words with a separator.
     static func joined(by separator: UnicodeScalar) -> Function {
         Function(.text) { call in
             let words = words(of: call.text(0)).map { text($0.map(Texts.lower)) }
@@ -38,12 +38,12 @@ enum SprigWords {
         }
     }
 
-    /// A capital at the beginning of a word, and small letters behind it.
+    /// The word with its first letter in upper case and the rest in lower case.
     static func capitalized(_ word: [UnicodeScalar]) -> [UInt8] {
         text(word.prefix(1).map(Texts.upper) + word.dropFirst().map(Texts.lower))
     }
 
-    /// Changes the first letter behind each space.
+    /// Builds a function that changes the first character of each space-separated word.
     private static func changingFirst(_ change: @escaping (UnicodeScalar) -> UnicodeScalar)
         -> Function
     {
@@ -93,7 +93,7 @@ enum SprigWords {
         [
             "snakecase": joined(by: "_"),
             "kebabcase": joined(by: "-"),
-            // Capitals don't begin a word here: FirstName becomes Firstname.
+            // A capital letter does not begin a word here: FirstName becomes Firstname.
             "camelcase": Function(.text) { call in
                 let words = words(of: Texts.lower(call.text(0)))
                 return .text(Texts.join(words.map(capitalized), []))

@@ -1,65 +1,65 @@
 import GoTemplate
 
 extension Function.Call {
-    /// An argument that the function's parameters say is a text.
+    /// The bytes of a string argument.
     func text(_ place: Int) -> [UInt8] { arguments[place].bytes }
 
-    /// The same for names and settings, which are UTF-8.
+    /// A string argument decoded as UTF-8, for names and settings.
     func string(_ place: Int) -> String { String(decoding: text(place), as: UTF8.self) }
 
-    /// An argument that the function's parameters say is an integer.
+    /// An integer argument.
     func integer(_ place: Int) -> Int64 {
         if case .integer(let number, _) = arguments[place] { number } else { 0 }
     }
 
-    /// An argument that the function's parameters say is a list.
+    /// The elements of a list argument.
     func list(_ place: Int) -> [Value] { arguments[place].elements }
 
-    /// An argument that the function's parameters say is a map.
+    /// A map argument.
     func map(_ place: Int) -> Map {
         if case .map(let map) = arguments[place] { map } else { Map() }
     }
 
-    /// Refuses more optional arguments than there are.
+    /// Rejects excess variadic arguments.
     func checkCount(atMost count: Int) throws(Failure) {
         guard arguments.count <= count else {
             throw Failure(
-                "it takes at most \(public: count) arguments, not \(public: arguments.count)")
+                "expected at most \(public: count) arguments, found \(public: arguments.count)")
         }
     }
 }
 
 extension Value {
-    /// A text's bytes; none of anything else.
+    /// The bytes of a string; empty for any other value.
     var bytes: [UInt8] {
         if case .text(let text) = self { text } else { [] }
     }
 
-    /// A list's elements; none of anything else.
+    /// The elements of a list; empty for any other value.
     var elements: [Value] {
         if case .list(let list) = self { list.elements } else { [] }
     }
 
-    /// What a template would print, for functions that take anything for a text.
+    /// The value as a template prints it, for functions that coerce any value to a string.
     func printed(_ meter: Meter) -> [UInt8] {
         Formatter.text(of: self, maxBytes: meter.limits.textBytes)
     }
 
-    /// What `%v` writes; a text is itself.
+    /// The value formatted with `%v`.
     func written(_ meter: Meter) -> [UInt8] {
         var formatter = Formatter(maxBytes: meter.limits.textBytes)
         formatter.print([self])
         return formatter.bytes
     }
 
-    /// A map of texts.
+    /// Creates a map of strings.
     static func texts(under names: [String: String]) -> Value {
         .map(Map(names.map { (.text(Array($0.key.utf8)), .string($0.value)) }, values: .text))
     }
 }
 
 extension Answer {
-    /// What is known; otherwise the template waits, or the call fails.
+    /// Returns the value. Otherwise it throws, which makes the template wait or the call fail.
     func get(_ what: String) throws -> Value {
         switch self {
         case .known(let value): return value

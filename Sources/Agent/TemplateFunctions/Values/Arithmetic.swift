@@ -1,11 +1,11 @@
 import GoTemplate
 
-/// Calculating with numbers of different kinds: a floating-point number makes the result one, and a
-/// sign gives it a sign. What doesn't fit wraps around, as in Go.
+/// Arithmetic on mixed numeric types. The result is a float if either operand is, or else signed if
+/// either is. Overflow wraps around, as in Go.
 enum Arithmetic {
     enum Operation {
         case add, subtract, multiply, divide, modulo
-        /// The smaller or the larger one, as it is.
+        /// Returns the smaller or the larger operand, without converting it to the other's kind.
         case minimum, maximum
     }
 
@@ -17,8 +17,8 @@ enum Arithmetic {
 
     private static func failure(_ value: Value) -> Failure {
         Failure(
-            "\(Formatter.message(value, verb: "q")) is no number but a value of type "
-                + "\(public: value.typeName); parseInt or parseFloat makes one of a text")
+            "\(Formatter.message(value, verb: "q")) is not a number but has type "
+                + "\(public: value.typeName); convert a string with parseInt or parseFloat")
     }
 
     private static func pair(_ left: Value, _ right: Value) throws(Failure) -> Pair {
@@ -46,7 +46,7 @@ enum Arithmetic {
         }
     }
 
-    /// `left - right` and so on.
+    /// Applies the operation in the order `left - right`.
     static func result(
         _ operation: Operation, _ left: Value, _ right: Value
     ) throws(Failure) -> Value {
@@ -69,14 +69,14 @@ enum Arithmetic {
             case .subtract: return .float(first - second)
             case .multiply: return .float(first * second)
             case .divide: return .float(first / second)
-            case .modulo: throw Failure("there is a rest only between whole numbers")
+            case .modulo: throw Failure("modulo requires integers")
             case .minimum: return typed(first < second ? left : right)
             case .maximum: return typed(first > second ? left : right)
             }
         }
     }
 
-    /// A number of 64 bits, whatever it was.
+    /// Widens an integer to its 64-bit type.
     private static func typed(_ value: Value) -> Value {
         switch value.plain {
         case .integer(let number, _): .integer(number, as: .int64)
@@ -94,7 +94,7 @@ enum Arithmetic {
         case .multiply: return left &* right
         case .divide, .modulo:
             guard right != 0 else {
-                throw Failure("nothing can be divided by zero; ask for it first")
+                throw Failure("division by zero; check the divisor first")
             }
             return operation == .divide
                 ? left.dividedReportingOverflow(by: right).partialValue

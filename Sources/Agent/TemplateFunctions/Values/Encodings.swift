@@ -1,18 +1,18 @@
 import GoTemplate
 import JSONCoding
 
-/// Bytes as letters, and back.
+/// Base64 and hexadecimal encoding.
 enum Encodings {
-    /// What base64 stands for, in either alphabet.
+    /// Decodes base64 in the standard or URL-safe alphabet.
     static func decode(_ text: [UInt8]) throws(Failure) -> [UInt8] {
         guard let bytes = Base64.decode(text) else {
             throw Failure(
-                "the text isn't base64; it has letters, digits, + and /, and = at the end")
+                "the string is not valid base64; use letters, digits, + and /, with = as padding")
         }
         return bytes
     }
 
-    /// Two digits for each byte.
+    /// Encodes each byte as two hexadecimal digits.
     static func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
         bytes.map { String($0, radix: 16, digits: 2) }.joined()
     }

@@ -2,7 +2,7 @@ import IPAddresses
 
 /// The address ranges that `sockaddr` templates select by.
 extension IPAddress {
-    /// Whether it lies in a network such as `10.0.0.0/8`.
+    /// Whether the address is in a network such as `10.0.0.0/8`.
     func isIn(_ network: String) -> Bool {
         let parts = network.split(separator: "/")
         guard let first = parts.first, let start = IPAddress(strict: String(first)),
@@ -14,7 +14,7 @@ extension IPAddress {
 
     func isIn(_ networks: [String]) -> Bool { networks.contains(where: isIn) }
 
-    /// Networks of companies and homes, by the number of the document that names them.
+    /// Private and special-purpose networks, by the number of the RFC that defines them.
     static let documents: [String: [String]] = [
         "1918": ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"],
         "3927": ["169.254.0.0/16"],
@@ -30,7 +30,7 @@ extension IPAddress {
         ],
     ]
 
-    /// Networks whose addresses nobody else can reach.
+    /// Networks whose addresses are not forwardable.
     static let unreachable = [
         "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "192.0.0.0/24", "192.0.2.0/24",
         "198.51.100.0/24", "203.0.113.0/24", "240.0.0.0/4", "::1/128", "::/128", "::ffff:0:0/96",

@@ -1,9 +1,9 @@
 import GoTemplate
 
-/// Joining maps.
+/// Deep merging of maps.
 enum Maps {
-    /// The first map with what the second one adds. Where both have a value, the first one's stays
-    /// unless it is empty or the second one overrides it.
+    /// Merges `source` into `target`. A target's value is kept unless it is empty or `overrides` is
+    /// set.
     static func merge(
         _ target: Map, _ source: Map, overrides: Bool, _ meter: Meter
     ) throws(Failure) -> Map {

@@ -2,12 +2,12 @@ import GoTemplate
 import RegularExpressions
 import TextDecoding
 
-/// A regular expression whose work a rendering pays for.
+/// A regular expression whose work is charged to a rendering's meter.
 struct MeteredExpression {
     private let expression: RegularExpression
     private let meter: Meter
 
-    /// Reads an expression.
+    /// Compiles a pattern.
     init(_ pattern: [UInt8], _ meter: Meter) throws(Failure) {
         self.meter = meter
         expression = try Self.pay(meter) { (stepsLeft) throws(RegexFault) in
@@ -26,20 +26,20 @@ struct MeteredExpression {
         } catch {
             result = .failure(error)
         }
-        // One step too many makes the meter say what is wrong, in its own words.
+        // Charging one step too many makes the meter throw its own limit error.
         let isOut = if case .failure(.outOfSteps) = result { true } else { false }
         try meter.spend(isOut ? available + 1 : available - stepsLeft)
         return try result.mapError { Failure("\($0.reason)", isLimit: $0.isLimit) }.get()
     }
 
-    /// Whether it fits anywhere in a text.
+    /// Whether the pattern matches anywhere in a string.
     func matches(_ text: [UInt8]) throws(Failure) -> Bool {
         try Self.pay(meter) { (stepsLeft) throws(RegexFault) in
             try expression.matches(text, stepsLeft: &stepsLeft)
         }
     }
 
-    /// All matches that don't overlap.
+    /// All non-overlapping matches.
     func allMatches(
         in text: [UInt8], upTo count: Int = .max
     ) throws(Failure) -> [RegularExpression.Match] {
@@ -48,8 +48,8 @@ struct MeteredExpression {
         }
     }
 
-    /// Puts a text in the place of all matches. In it `$1` and `${name}` stand for groups, unless it is
-    /// to be taken literally.
+    /// Replaces all matches. `$1` and `${name}` in the replacement expand to groups, unless
+    /// `isLiteral` is set.
     func replaceAll(
         in text: [UInt8], by replacement: [UInt8], isLiteral: Bool = false
     ) throws(Failure) -> [UInt8] {
@@ -92,7 +92,7 @@ struct MeteredExpression {
         return out
     }
 
-    /// The longest name behind a `$`, or the one between braces.
+    /// Parses the group name after a `$`: the longest word, or the one in braces.
     private static func groupName(
         in template: [UInt8], at place: Int
     ) -> (name: String, end: Int)? {

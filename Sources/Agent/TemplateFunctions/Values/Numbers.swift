@@ -1,22 +1,22 @@
 import GoTemplate
 
-/// Numbers and truth as Go's `strconv` reads them.
+/// Parses numbers and booleans as Go's `strconv` does.
 enum Numbers {
     private static func fault(_ text: [UInt8], _ wanted: String) -> Failure {
         let quoted = String(decoding: Quoting.quote(text), as: UTF8.self)
-        return Failure("\(quoted) is no \(public: wanted); write it in digits")
+        return Failure("\(quoted) is not a valid \(public: wanted); write it in digits")
     }
 
     static func integer(_ text: [UInt8]) throws(Failure) -> Int64 {
         guard let number = digits(text, signed: true).flatMap({ Int64($0) }) else {
-            throw fault(text, "whole number of 64 bits")
+            throw fault(text, "64-bit integer")
         }
         return number
     }
 
     static func unsigned(_ text: [UInt8]) throws(Failure) -> UInt64 {
         guard let number = digits(text, signed: false).flatMap({ UInt64($0) }) else {
-            throw fault(text, "whole number of 64 bits without a sign")
+            throw fault(text, "unsigned 64-bit integer")
         }
         return number
     }
@@ -29,7 +29,7 @@ enum Numbers {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Words such as `Inf` are numbers, too; a hexadecimal one needs its exponent.
+    /// Also accepts words such as `Inf`. A hexadecimal float requires an exponent.
     static func float(_ text: [UInt8]) throws(Failure) -> Double {
         let string = String(decoding: text, as: UTF8.self).lowercased()
         let isWord = string.contains("n")
@@ -45,7 +45,7 @@ enum Numbers {
         case "0", "f", "F", "false", "FALSE", "False": return false
         default:
             let quoted = String(decoding: Quoting.quote(text), as: UTF8.self)
-            throw Failure("\(quoted) is neither true nor false; write one of these words")
+            throw Failure("\(quoted) is not a valid boolean; write true or false")
         }
     }
 }

@@ -1,8 +1,8 @@
-/// What Go's `path` does with the paths of keys and files.
+/// The functions of Go's `path` package, for keys and file paths.
 enum Paths {
     private static let slash = UInt8(ascii: "/")
 
-    /// The last part; `/` for nothing but slashes, `.` for nothing.
+    /// The last segment; `/` for a path of only slashes, and `.` for an empty path.
     static func base(_ path: [UInt8]) -> [UInt8] {
         guard !path.isEmpty else { return [UInt8(ascii: ".")] }
         guard let end = path.lastIndex(where: { $0 != slash }) else { return [slash] }
@@ -10,18 +10,18 @@ enum Paths {
         return Array(path[start...end])
     }
 
-    /// All but the last part.
+    /// All but the last segment.
     static func directory(_ path: [UInt8]) -> [UInt8] {
         clean(Array(path[..<(path.lastIndex(of: slash).map { $0 + 1 } ?? 0)]))
     }
 
-    /// What begins with the last dot of the last part.
+    /// The extension, from the last dot of the last segment.
     static func suffix(_ path: [UInt8]) -> [UInt8] {
         let start = path.lastIndex(of: slash).map { $0 + 1 } ?? 0
         return path[start...].lastIndex(of: UInt8(ascii: ".")).map { Array(path[$0...]) } ?? []
     }
 
-    /// The shortest way to write the same path.
+    /// The shortest equivalent path, as `path.Clean` returns it.
     static func clean(_ path: [UInt8]) -> [UInt8] {
         let isRooted = path.first == slash
         let up = Array("..".utf8)

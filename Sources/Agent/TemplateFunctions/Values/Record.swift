@@ -1,10 +1,10 @@
 import GoTemplate
 
-/// Something with fields whose values never change: a pair, an instance, a node.
+/// An immutable struct value, such as a key-value pair, an instance or a node.
 final class Record: Object {
     let typeName: String
     let fields: [(name: String, value: Value)]
-    /// What the fields were made of, for functions that need more than a template sees.
+    /// The source of the fields, for functions that need more than a template sees.
     let origin: Any?
 
     init(_ typeName: String, _ fields: [(name: String, value: Value)], origin: Any? = nil) {
@@ -18,7 +18,7 @@ final class Record: Object {
 }
 
 extension Value {
-    /// The record that the value is, if it is one of this type.
+    /// The value as a record, if it is one of this type.
     func record(_ typeName: String) -> Record? {
         guard case .object(let object) = self, let record = object as? Record,
             record.typeName == typeName

@@ -1,14 +1,15 @@
 import GoTemplate
 import TextDecoding
 
-/// What Go's `strings` and `bytes` do with texts, byte for byte.
+/// The functions of Go's `strings` and `bytes` packages, with byte-identical results.
 enum Texts {
-    /// Where a part begins in a text, from a place on. It takes time for both lengths together, not for
-    /// one times the other (Knuth, Morris and Pratt).
+    /// The first index of a substring at or after `start`. It runs in linear time
+    /// (Knuth-Morris-Pratt).
     static func find(_ part: [UInt8], in text: [UInt8], from start: Int = 0) -> Int? {
         guard let first = part.first else { return start <= text.count ? start : nil }
         guard var place = text[min(start, text.count)...].firstIndex(of: first) else { return nil }
-        // For each length that fits, the next shorter one that fits at the same end.
+        // The failure table: for each matched length, the longest proper prefix that is also a
+        // suffix.
         var shorter = [0]
         var matched = 0
         while place < text.count {
@@ -35,7 +36,7 @@ enum Texts {
 
     static func contains(_ text: [UInt8], _ part: [UInt8]) -> Bool { find(part, in: text) != nil }
 
-    /// The pieces between a separator; each character on its own if it is empty.
+    /// Splits at a separator, or into characters if the separator is empty.
     static func split(
         _ text: [UInt8], by separator: [UInt8], upTo count: Int = .max
     ) -> [[UInt8]] {
@@ -60,7 +61,7 @@ enum Texts {
         return pieces
     }
 
-    /// Puts something else in a part's place, so many times; all of them if the count is negative.
+    /// Replaces the first `count` occurrences of a substring, or all if `count` is negative.
     static func replace(
         _ text: [UInt8], _ old: [UInt8], by new: [UInt8], count: Int = -1, _ meter: Meter
     ) throws(Failure) -> [UInt8] {
@@ -70,7 +71,7 @@ enum Texts {
         while count < 0 || done < count {
             let next: Int
             if old.isEmpty {
-                // Between any two characters, and at both ends.
+                // An empty substring matches between any two characters, and at both ends.
                 if done > 0 {
                     guard place < text.count else { break }
                     next = place + DecodedCharacter(text, at: place).size
@@ -105,7 +106,7 @@ enum Texts {
         hasSuffix(text, suffix) ? Array(text.dropLast(suffix.count)) : text
     }
 
-    /// Without the characters at both ends that are like this.
+    /// Removes matching characters from both ends.
     static func trim(_ text: [UInt8], where isSpare: (UnicodeScalar) -> Bool) -> [UInt8] {
         var start = 0
         while start < text.count {
@@ -115,7 +116,7 @@ enum Texts {
         }
         var end = text.count
         while end > start {
-            // A character has four bytes at most, and only its first one looks like a beginning.
+            // Back up over at most three continuation bytes to the character's first byte.
             var place = end - 1
             while place > start, end - place < 4, text[place] & 0xc0 == 0x80 { place -= 1 }
             if place + DecodedCharacter(text, at: place).size != end { place = end - 1 }
@@ -138,7 +139,8 @@ enum Texts {
 
     // MARK: - Case
 
-    /// Changes each character on its own, as Go does: `ß` stays, for it has no capital of one letter.
+    /// Maps each character to one character, as Go does: `ß` is unchanged, because its upper case
+    /// has two letters.
     static func map(
         _ text: [UInt8], _ change: (UnicodeScalar) -> UnicodeScalar
     ) -> [UInt8] {
@@ -162,8 +164,8 @@ enum Texts {
     static func upper(_ scalar: UnicodeScalar) -> UnicodeScalar { scalar.upper }
     static func title(_ scalar: UnicodeScalar) -> UnicodeScalar { scalar.title }
 
-    /// A capital at the beginning of each word, the rest as it was. An apostrophe or a dot between
-    /// letters doesn't end a word.
+    /// Capitalizes the first letter of each word, and leaves the rest. An apostrophe or a dot
+    /// between letters does not end a word.
     static func titleWords(_ text: [UInt8]) -> [UInt8] {
         let all = Characters(text).map(\.scalar)
         var isInWord = false
@@ -187,7 +189,7 @@ enum Texts {
         }
     }
 
-    /// So many spaces before each line that isn't empty.
+    /// Indents each non-empty line by `count` spaces.
     static func indent(_ text: [UInt8], by count: Int, _ meter: Meter) throws(Failure) -> [UInt8] {
         var out: [UInt8] = []
         var isAtStart = true

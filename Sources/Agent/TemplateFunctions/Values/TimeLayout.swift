@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// Writes times by an example, as Go does: `2006-01-02` stands for year, month and day.
+/// Formats times with Go's reference layouts, in which `2006-01-02` means year, month and day.
 enum TimeLayout {
     static let months = [
         "January", "February", "March", "April", "May", "June", "July", "August", "September",
@@ -21,7 +21,7 @@ enum TimeLayout {
         case offset(usesZ: Bool, colon: Bool, parts: Int)
     }
 
-    /// What stands for what; a longer piece comes before its beginning.
+    /// The layout tokens. A token precedes any shorter token that is its prefix.
     private static let pieces: [(text: [UInt8], part: Part)] = names.map {
         (Array($0.0.utf8), $0.1)
     }
@@ -34,7 +34,7 @@ enum TimeLayout {
         ("04", .minute(digits: 2)), ("05", .second(digits: 2)), ("06", .year(digits: 2)),
         ("15", .hour(digits: 2)), ("1", .monthNumber(digits: 1)), ("2006", .year(digits: 4)),
         ("2", .day(digits: 1, pad: "0")), ("__2", .dayOfYear(pad: " ")),
-        // An underscore in front of a year belongs to the text.
+        // An underscore before a year is literal text.
         ("_2006", .year(digits: 5)), ("_2", .day(digits: 2, pad: " ")),
         ("3", .hourOfTwelve(digits: 1)), ("4", .minute(digits: 1)), ("5", .second(digits: 1)),
         ("PM", .half(isUpper: true)), ("pm", .half(isUpper: false)),
@@ -50,7 +50,7 @@ enum TimeLayout {
         ("Z07", .offset(usesZ: true, colon: false, parts: 1)),
     ]
 
-    /// A moment in the example's form.
+    /// Formats a time with a layout.
     static func format(
         _ moment: Moment, _ layout: [UInt8], _ meter: Meter
     ) throws(Failure) -> [UInt8] {
@@ -58,7 +58,7 @@ enum TimeLayout {
         return format(moment, layout)
     }
 
-    /// A moment as Go prints times.
+    /// Formats a time as Go's `Time.String` does.
     static func text(of moment: Moment) -> String {
         let layout = "2006-01-02 15:04:05.999999999 -0700 MST"
         return String(decoding: format(moment, Array(layout.utf8)), as: UTF8.self)
@@ -88,14 +88,15 @@ enum TimeLayout {
         let rest = layout[place...]
         return pieces.first { piece in
             guard rest.starts(with: piece.text) else { return false }
-            // `Janet` isn't a month, nor `Month` a weekday.
+            // `Janet` is not a month, and `Month` is not a weekday.
             let next = rest.dropFirst(piece.text.count).first
             let isWord = piece.text == Array("Jan".utf8) || piece.text == Array("Mon".utf8)
             return !isWord || !(next.map { $0 >= 0x61 && $0 <= 0x7a } ?? false)
         }
     }
 
-    /// `.000` or `,999`: a point with nothing but zeros or nines behind it.
+    /// Matches a fractional second such as `.000` or `,999`: a separator followed by only zeros or
+    /// only nines.
     private static func fraction(
         in layout: [UInt8], at place: Int
     ) -> (digits: ArraySlice<UInt8>, end: Int)? {

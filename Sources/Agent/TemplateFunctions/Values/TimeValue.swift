@@ -1,6 +1,6 @@
 import GoTemplate
 
-/// A time that templates can ask for its parts: `datetime.Format "2006-01-02"`, `datetime.Year`.
+/// Go's `time.Time` and its methods, as in `datetime.Format "2006-01-02"` and `datetime.Year`.
 final class TimeValue: Object {
     let typeName = "time.Time"
     let moment: Moment
@@ -39,7 +39,7 @@ final class TimeValue: Object {
         case "UnixNano": return Self.constant(unix(perSecond: 1_000_000_000))
         case "UTC": return Self.constant(.object(TimeValue(moment.inUTC)))
         case "Local": return Self.constant(.object(self))
-        // Go's own zero is the first of January in the year 1.
+        // Go's zero time is January 1 of the year 1.
         case "IsZero": return Self.constant(.bool(moment.seconds == -62_135_596_800))
         case "AddDate":
             return Function(.int, .int, .int) { [moment] call in
@@ -62,7 +62,7 @@ final class TimeValue: Object {
         years: Int64, months: Int64, days: Int64, to moment: Moment
     ) throws(Failure) -> Value {
         guard [years, months, days].allSatisfy({ $0.magnitude < 1_000_000 }) else {
-            throw Failure("that many years, months or days are no date")
+            throw Failure("the number of years, months or days is out of range")
         }
         let fields = moment.fields
         let day = Moment.days(
@@ -76,7 +76,7 @@ final class TimeValue: Object {
     }
 }
 
-/// A number that prints as a word, such as a month.
+/// A named numeric type that prints as a word, such as a month.
 final class NamedNumber: Object {
     let typeName: String
     let text: String?
