@@ -1,24 +1,25 @@
-/// Bytes that end early or contradict themselves.
+/// The error for truncated or inconsistent binary data.
 @usableFromInline package struct MalformedBytes: Error {
-    /// What is wrong with them.
     @usableFromInline package let reason: String
 
-    /// By default they end too early.
-    @usableFromInline package init(_ reason: String = "a field is cut off") { self.reason = reason }
+    /// The default reason is truncation.
+    @usableFromInline package init(_ reason: String = "a field is truncated") {
+        self.reason = reason
+    }
 }
 
-/// Reads fields out of a borrowed buffer, front to back.
+/// Reads fields sequentially from a borrowed buffer.
 @usableFromInline package struct ByteReader {
     @usableFromInline let bytes: UnsafeRawBufferPointer
     @usableFromInline var offset = 0
 
-    /// A reader from the first byte; the buffer must outlive it.
+    /// Starts at the first byte. The buffer must outlive the reader.
     @inlinable package init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
-    /// Bytes not read yet.
+    /// The number of unread bytes.
     @inlinable package var remaining: Int { bytes.count - offset }
 
-    /// The next number.
+    /// Reads a little-endian integer.
     @inlinable @inline(__always)
     package mutating func integer<Value: FixedWidthInteger>(
         _ type: Value.Type = Value.self
@@ -28,7 +29,7 @@
         return bytes.integer(at: offset)
     }
 
-    /// The next `count` bytes, valid as long as the buffer.
+    /// Reads `count` bytes, which are valid as long as the buffer.
     @inlinable @inline(__always)
     package mutating func bytes(_ count: Int) throws(MalformedBytes) -> UnsafeRawBufferPointer {
         guard count >= 0, remaining >= count else { throw MalformedBytes() }
@@ -36,22 +37,22 @@
         return UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + count)])
     }
 
-    /// The next bytes with a 32-bit count in front, valid as long as the buffer.
+    /// Reads bytes with a 32-bit length prefix, which are valid as long as the buffer.
     @inlinable
     package mutating func lengthPrefixed() throws(MalformedBytes) -> UnsafeRawBufferPointer {
         try bytes(Int(try integer(UInt32.self)))
     }
 
-    /// The next text with a 32-bit count of its bytes in front.
+    /// Reads a UTF-8 string with a 32-bit length prefix.
     package mutating func string() throws(MalformedBytes) -> String {
         guard let text = String(validating: try lengthPrefixed(), as: UTF8.self) else {
-            throw MalformedBytes("a text isn't UTF-8")
+            throw MalformedBytes("a string is not valid UTF-8")
         }
         return text
     }
 
-    /// The next 32-bit count, of things that take at least `elementBytes` each: a damaged one can't
-    /// ask for more memory than there are bytes.
+    /// Reads a 32-bit count of elements that take at least `elementBytes` each. It is checked
+    /// against the remaining bytes, so that a corrupt count cannot cause a huge allocation.
     @inlinable
     package mutating func count(elementBytes: Int) throws(MalformedBytes) -> Int {
         let count = Int(try integer(UInt32.self))
@@ -59,7 +60,7 @@
         return count
     }
 
-    /// The next list with a 32-bit count in front, whose elements take at least `elementBytes` each.
+    /// Reads a list with a 32-bit count, whose elements take at least `elementBytes` each.
     @inlinable
     package mutating func list<Element>(
         elementBytes: Int, _ read: (inout ByteReader) throws(MalformedBytes) -> Element
@@ -73,7 +74,7 @@
 }
 
 extension ArraySlice<UInt8> {
-    /// What `parse` reads out of these bytes, all of which it has to read.
+    /// Returns the result of `parse`, which must consume all bytes.
     @inlinable
     package func parsed<Result>(
         _ parse: (inout ByteReader) throws(MalformedBytes) -> Result
@@ -82,7 +83,7 @@ extension ArraySlice<UInt8> {
             var reader = ByteReader(UnsafeRawBufferPointer(bytes))
             let result = try parse(&reader)
             guard reader.remaining == 0 else {
-                throw MalformedBytes("more follows than belongs there")
+                throw MalformedBytes("there are unexpected trailing bytes")
             }
             return result
         }

@@ -1,10 +1,10 @@
-/// Room at the end of an array that was measured before, filled from its start: one check of the
-/// array for all that is written. A write beyond the room is a trap. `ByteReader` reads it back.
+/// Writes fields into presized space at the end of an array, so that the array's uniqueness and
+/// capacity are checked only once. Writing beyond that space traps. `ByteReader` reads the format.
 @usableFromInline package struct ByteRoom {
     @usableFromInline let bytes: UnsafeMutableRawBufferPointer
     @usableFromInline var offset = 0
 
-    /// Appends what `write` writes; it writes `byteCount` bytes exactly.
+    /// Appends the output of `write`, which must write exactly `byteCount` bytes.
     @inlinable @inline(__always)
     package static func append(
         byteCount: Int, to out: inout [UInt8], _ write: (inout ByteRoom) -> Void
@@ -18,7 +18,7 @@
 
     @inlinable init(bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
 
-    /// Writes a number.
+    /// Writes a little-endian integer.
     @inlinable @inline(__always)
     package mutating func write(_ number: some FixedWidthInteger) {
         let end = offset + MemoryLayout.size(ofValue: number)
@@ -27,7 +27,7 @@
         offset = end
     }
 
-    /// Writes bytes as they are.
+    /// Writes bytes without a length prefix.
     @inlinable @inline(__always)
     package mutating func write(_ source: UnsafeRawBufferPointer) {
         precondition(offset + source.count <= bytes.count)

@@ -1,7 +1,7 @@
-// Numbers as Martlet writes them on disk and between members: little-endian, without padding.
+// Integers in Martlet's disk and peer formats: little-endian, without padding.
 
 extension UnsafeRawBufferPointer {
-    /// The number that begins at `offset`, all of which must lie inside the buffer.
+    /// Loads the integer at `offset`, which must be entirely within the buffer.
     @inlinable @inline(__always)
     package func integer<Value: FixedWidthInteger>(
         _ type: Value.Type = Value.self, at offset: Int
@@ -12,7 +12,7 @@ extension UnsafeRawBufferPointer {
 }
 
 extension UnsafeMutableRawBufferPointer {
-    /// Writes a number, for all of which the buffer must have room.
+    /// Stores an integer at `offset`, which must be entirely within the buffer.
     @inlinable @inline(__always)
     package func store(littleEndian value: some FixedWidthInteger, at offset: Int) {
         storeBytes(of: value.littleEndian, toByteOffset: offset, as: type(of: value))
@@ -20,7 +20,7 @@ extension UnsafeMutableRawBufferPointer {
 }
 
 extension [UInt8] {
-    /// The number that begins at `offset`.
+    /// Loads the integer at `offset`.
     @inlinable
     package func integer<Value: FixedWidthInteger>(
         _ type: Value.Type = Value.self, at offset: Int
@@ -29,20 +29,20 @@ extension [UInt8] {
         return withUnsafeBytes { $0.integer(at: offset) }
     }
 
-    /// Writes a number over what stands at `offset`.
+    /// Overwrites the bytes at `offset` with an integer.
     @inlinable
     package mutating func store(littleEndian value: some FixedWidthInteger, at offset: Int) {
         precondition(offset >= 0 && offset + MemoryLayout.size(ofValue: value) <= count)
         withUnsafeMutableBytes { $0.store(littleEndian: value, at: offset) }
     }
 
-    /// Appends a number.
+    /// Appends an integer.
     @inlinable @inline(__always)
     package mutating func append(littleEndian value: some FixedWidthInteger) {
         Swift.withUnsafeBytes(of: value.littleEndian) { append(contentsOf: $0) }
     }
 
-    /// Appends bytes with their count in front, as `ByteReader.lengthPrefixed` reads them.
+    /// Appends bytes with a 32-bit length prefix, as `ByteReader.lengthPrefixed` reads them.
     @inlinable
     package mutating func append(lengthPrefixed bytes: some Collection<UInt8>) {
         append(littleEndian: UInt32(bytes.count))

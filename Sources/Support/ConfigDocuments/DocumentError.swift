@@ -2,7 +2,7 @@ import YAMLParsing
 
 /// Why a document cannot be read. It never quotes a value, which may be a secret.
 package struct DocumentError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// One-based.
+    /// The 1-based line.
     package let line: Int
     /// The cause and the remedy.
     package let reason: String

@@ -2,8 +2,8 @@
 package enum DocumentFormat: String, Sendable, CaseIterable {
     case json, yaml, properties, env
 
-    /// The format that the last component of a key or path names: `application.yml`, `.env`,
-    /// `.env.production`.
+    /// Infers the format from the last component of a key or path, such as `application.yml`,
+    /// `.env` or `.env.production`.
     package init?(fileName path: some Collection<UInt8>) {
         let components = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         guard let file = components.last else { return nil }

@@ -1,13 +1,13 @@
 import YAMLParsing
 
-/// A value in a configuration file of any format. Scalars stay text, as they were written.
+/// A value in a configuration file of any format. Scalars are kept as the strings that were
+/// written.
 package struct DocumentNode: Equatable, Sendable {
-    /// The value.
     package enum Content: Equatable, Sendable {
         case null
         case text(String)
         case list([DocumentNode])
-        /// Names are unique.
+        /// A map, whose names are unique.
         case map([Member])
     }
 
@@ -18,7 +18,7 @@ package struct DocumentNode: Equatable, Sendable {
     }
 
     package let content: Content
-    /// One-based.
+    /// The 1-based line.
     package let line: Int
 }
 

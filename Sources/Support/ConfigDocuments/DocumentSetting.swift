@@ -1,15 +1,15 @@
 /// A scalar of a document, with the path that leads to it.
 package struct DocumentSetting: Equatable, Sendable {
-    /// In the notation of `.properties` files: `server.port`, `servers[0].host`.
+    /// The path in the notation of `.properties` files: `server.port`, `servers[0].host`.
     package let name: String
     /// Empty for null.
     package let value: String
-    /// One-based.
+    /// The 1-based line.
     package let line: Int
 }
 
 extension DocumentNode {
-    /// The bytes that the names of all settings may have. Each repeats the names of its ancestors.
+    /// The limit on the total size of all setting names. Each name repeats those of its ancestors.
     package static let maxSettingNameBytes: Int = 16 << 20
 
     /// Flattens the document, in source order. Empty lists and maps yield nothing.

@@ -3,14 +3,14 @@
 /// References to variables resolve against earlier lines only: the process environment of the
 /// reader has nothing to do with the document.
 struct DotenvParser {
-    /// What `${NAME}` does if no earlier line sets NAME.
+    /// How `${NAME}` is handled if no earlier line sets NAME.
     enum UndefinedVariables {
         case reject
         /// For syntax checks: the application's environment may define it.
         case allow
     }
 
-    /// The bytes that all references of a file may add.
+    /// The limit on the total size of all substitutions in a file.
     static let maxSubstitutedBytes: Int = 4 << 20
 
     private static let escapes: [Unicode.Scalar: UInt8] = [
@@ -28,7 +28,7 @@ struct DotenvParser {
         self.undefinedVariables = undefinedVariables
     }
 
-    /// The assignments of a text from `DocumentText`, in order.
+    /// Parses the output of `DocumentText.decode` into assignments, in order.
     static func parse(_ text: [UInt8], undefinedVariables: UndefinedVariables)
         throws(DocumentError) -> [DocumentNode.Member]
     {
@@ -82,7 +82,7 @@ struct DotenvParser {
 
     // MARK: - Values
 
-    /// Ends at the end of the line, or at a `#` after a blank.
+    /// Reads an unquoted value, which ends at the end of the line or at a `#` after a blank.
     private mutating func unquoted() throws(DocumentError) -> [UInt8] {
         var value: [UInt8] = []
         while true {

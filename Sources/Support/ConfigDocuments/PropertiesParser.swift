@@ -7,7 +7,7 @@ struct PropertiesParser {
 
     private var cursor: TextCursor
 
-    /// The assignments of a text from `DocumentText`, in order.
+    /// Parses the output of `DocumentText.decode` into assignments, in order.
     static func parse(_ text: [UInt8]) throws(DocumentError) -> [DocumentNode.Member] {
         var parser = PropertiesParser(cursor: TextCursor(text))
         var members: [DocumentNode.Member] = []

@@ -1,8 +1,8 @@
-/// A read position in a text from `DocumentText`.
+/// A read position in the output of `DocumentText.decode`.
 struct TextCursor {
     private let text: [UInt8]
     private var offset: Int = 0
-    /// One-based.
+    /// The 1-based line.
     private(set) var line: Int = 1
 
     init(_ text: [UInt8]) { self.text = text }

@@ -52,7 +52,7 @@ package final class AtomicFile {
             )
         }
         if descriptor < 0 {
-            // A leftover is not reused: another user may have it open.
+            // A leftover staging file is not reused, because another user may have it open.
             let name = self.stagingPath.cPath
             unlink(name)
             descriptor = retryingInterrupts {

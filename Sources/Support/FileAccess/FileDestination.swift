@@ -6,7 +6,8 @@ import Settings
     import Darwin
 #endif
 
-/// What a path means to a writer. Links, pipes, devices and `-` are interpreted here only.
+/// The kind of destination that an output path refers to. Links, pipes, devices and `-` are
+/// interpreted only here.
 package enum FileDestination: Equatable, Sendable {
     /// A regular file, which need not exist, after following symbolic links.
     case file(String)
@@ -18,7 +19,7 @@ package enum FileDestination: Equatable, Sendable {
     /// The name of a standard stream.
     package static let dash: String = "-"
 
-    /// Linux's limit.
+    /// Linux's limit on the symlinks in one path resolution.
     private static let maxLinks: Int = 40
 
     /// - Throws: `FileError` for a directory, a block device, a socket or an untrusted link.
@@ -37,7 +38,8 @@ package enum FileDestination: Equatable, Sendable {
             guard linkOwners.count < Self.maxLinks else {
                 throw FileError(.write, path, code: ELOOP)
             }
-            // Replacing the file behind /proc/self/fd/N would detach it from the descriptor.
+            // Replacing the file that /proc/self/fd/N refers to would detach it from the
+            // descriptor.
             isDescriptor = Self.isInProc(status)
             if isDescriptor {
                 exists = stat(current.cPath, &status) == 0
@@ -68,7 +70,7 @@ package enum FileDestination: Equatable, Sendable {
         return target
     }
 
-    /// With a trailing slash.
+    /// The directory of a path, with a trailing slash.
     package static func directory(of path: String) -> String {
         guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return "./" }
         return String(decoding: path.utf8[...slash], as: UTF8.self)

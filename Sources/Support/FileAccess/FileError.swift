@@ -45,6 +45,6 @@ package struct FileError: Error, Equatable, CustomStringConvertible {
             case .write, .rename: "write"
             case .sync, .syncDirectory: "sync"
             }
-        return "can't \(verb) \(path): \(reason)"
+        return "cannot \(verb) \(path): \(reason)"
     }
 }

@@ -1,12 +1,12 @@
-/// RFC 4648 section 4.
+/// Base64 encoding (RFC 4648, section 4).
 ///
-/// The JSON gateway codes every key and value with this, without copies through `Data`. Unlike
+/// The JSON gateway encodes every key and value with this, without copies through `Data`. Unlike
 /// Foundation's decoder, it accepts everything that etcd does.
 package enum Base64 {
     private static let alphabet = Array(
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-    /// What each byte stands for; `noDigit` for those that aren't in the alphabet, nor in the one for
-    /// file names and addresses (section 5).
+    /// The digit value of each byte; `noDigit` for bytes in neither the standard nor the URL-safe
+    /// alphabet (section 5).
     private static let values: [UInt8] = {
         var values = [UInt8](repeating: noDigit, count: 256)
         for (value, letter) in alphabet.enumerated() { values[Int(letter)] = UInt8(value) }
@@ -22,12 +22,13 @@ package enum Base64 {
         return String(decoding: encoded, as: UTF8.self)
     }
 
-    /// Appends the text for these bytes.
+    /// Appends the encoding of these bytes.
     package static func append(_ bytes: ArraySlice<UInt8>, to out: inout [UInt8]) {
         let start = out.count
         let size = (bytes.count + 2) / 3 * 4
         out.append(contentsOf: repeatElement(UInt8(ascii: "="), count: size))
-        // Within the room made above: four letters for each three bytes begun.
+        // All writes stay within the space appended above: four characters per group of up to three
+        // bytes.
         out.withUnsafeMutableBufferPointer { out in
             alphabet.withUnsafeBufferPointer { alphabet in
                 bytes.withUnsafeBufferPointer { bytes in
@@ -55,10 +56,9 @@ package enum Base64 {
         }
     }
 
-    /// The bytes that a text stands for; nil if it isn't base64.
+    /// Decodes base64; nil if it is invalid.
     ///
-    /// Read as leniently as Go's JSON does: in either alphabet, with the padding or without, and in
-    /// lines.
+    /// It is as lenient as Go's JSON decoding: either alphabet, optional padding, and line breaks.
     package static func decode(_ text: [UInt8]) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count / 4 * 3 + 3)
@@ -97,8 +97,8 @@ package enum Base64 {
         bytes.append(UInt8(truncatingIfNeeded: bits))
     }
 
-    /// Decodes four letters at a time, as long as all of them are digits: in a text without lines that is
-    /// nearly all of it. Returns how many letters it read.
+    /// The fast path: decodes groups of four characters until one contains padding or another
+    /// non-digit. Returns the number of characters consumed.
     private static func decodeGroups(_ text: [UInt8], into bytes: inout [UInt8]) -> Int {
         let size = text.count / 4 * 3
         var groups = 0
@@ -106,7 +106,8 @@ package enum Base64 {
             span.withUnsafeMutableBufferPointer { out, count in
                 text.withUnsafeBufferPointer { text in
                     values.withUnsafeBufferPointer { values in
-                        // Each group has four letters within the text, and three bytes within `size`.
+                        // Each group's four characters are within `text`, and its three bytes
+                        // within `size`.
                         while groups < text.count / 4 {
                             let place = groups * 4
                             let first = values[Int(text[place])]

@@ -1,16 +1,16 @@
-/// A number as JSON writes it, exactly: 64-bit integers don't fit into a floating-point number, and
-/// some programs write them as `1e+15`.
+/// An exact JSON number. A `Double` cannot represent all 64-bit integers, and some programs write
+/// them as `1e+15`.
 package struct DecimalNumber: Hashable, Sendable {
     private var isNegative = false
-    /// Without zeros in front or behind; empty for zero.
+    /// The significant digits, without leading or trailing zeros; empty for zero.
     private var digits: ArraySlice<UInt8> = []
-    /// How many zeros follow the digits; below zero, how many digits stand behind the point.
+    /// The power of ten by which the digits are multiplied.
     private var exponent = 0
 
-    /// More of them than any integer has are as good as this many.
+    /// Larger exponents are clamped to this, which is far beyond any integer type.
     private static let exponentLimit = 1_000_000
 
-    /// Nil if the text isn't a number of JSON's.
+    /// Returns nil if the text is not a JSON number.
     package init?(_ text: some Sequence<UInt8>) {
         var rest = Array(text)[...]
         if rest.first == UInt8(ascii: "-") {
@@ -46,11 +46,11 @@ package struct DecimalNumber: Hashable, Sendable {
             digits.removeLast()
             exponent += 1
         }
-        // There is one zero only.
+        // Zero has a single representation.
         if digits.isEmpty { (isNegative, exponent) = (false, 0) }
     }
 
-    /// Whether a text is a number of JSON's. It takes a fraction of the time that reading it does.
+    /// Whether a text is a JSON number. This is much faster than parsing it.
     package static func isNumber(_ text: ArraySlice<UInt8>) -> Bool {
         var place = text.startIndex
         func skipDigits() -> Int {
@@ -82,14 +82,14 @@ package struct DecimalNumber: Hashable, Sendable {
         return digits
     }
 
-    /// The number as an integer of this type; nil if it is none, or too large.
+    /// The number as an integer of this type; nil if it has a fraction or is out of range.
     package func integer<Value: FixedWidthInteger>(_ type: Value.Type = Value.self) -> Value? {
         guard !digits.isEmpty else { return 0 }
         guard exponent >= 0 else { return nil }
         var value: Value = 0
         func append(_ digit: UInt8) -> Bool {
             let (product, overflow) = value.multipliedReportingOverflow(by: 10)
-            // Downwards, because the smallest number has no positive twin.
+            // Accumulate negatively, because the minimum value has no positive counterpart.
             let (sum, carry) =
                 isNegative
                 ? product.subtractingReportingOverflow(Value(digit))
@@ -102,15 +102,16 @@ package struct DecimalNumber: Hashable, Sendable {
         return value
     }
 
-    /// Whether nothing stands behind the point, as in `1.0`.
+    /// Whether the number is an integer, as `1.0` is.
     package var isWhole: Bool { exponent >= 0 }
 
-    /// Whether it is so many times another number, exactly. The other one has 18 digits at most;
-    /// nil if it has more, or is zero.
+    /// Whether the number is an exact multiple of another; nil if that is zero or has more than 18
+    /// digits.
     package func isMultiple(of other: DecimalNumber) -> Bool? {
         guard !other.digits.isEmpty, other.digits.count <= 18 else { return nil }
         guard !digits.isEmpty else { return true }
-        // Neither ends with a zero, so the one with the higher power of ten isn't in the other.
+        // The digits have no trailing zeros, so a number with a lower exponent cannot be a
+        // multiple.
         guard exponent >= other.exponent else { return false }
         let divisor = other.digits.reduce(UInt64(0)) { $0 * 10 + UInt64($1 - UInt8(ascii: "0")) }
         func rest(_ left: UInt64, times right: UInt64) -> UInt64 {
@@ -120,7 +121,7 @@ package struct DecimalNumber: Hashable, Sendable {
         var remainder = digits.reduce(UInt64(0)) {
             (rest($0, times: 10) + UInt64($1 - UInt8(ascii: "0"))) % divisor
         }
-        // Ten to the power of the difference, by squaring.
+        // Multiply by ten to the power of the exponents' difference, by repeated squaring.
         var (power, zeros) = (UInt64(10), exponent - other.exponent)
         while zeros > 0 {
             if zeros & 1 == 1 { remainder = rest(remainder, times: power) }
@@ -132,7 +133,7 @@ package struct DecimalNumber: Hashable, Sendable {
 }
 
 extension DecimalNumber: Comparable {
-    /// Exactly, however many digits there are.
+    /// Compares exactly, for any number of digits.
     package static func < (left: DecimalNumber, right: DecimalNumber) -> Bool {
         guard left.isNegative == right.isNegative else { return left.isNegative }
         return left.isNegative ? right.isCloserToZero(than: left) : left.isCloserToZero(than: right)

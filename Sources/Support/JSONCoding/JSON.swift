@@ -1,4 +1,4 @@
-/// JSON whose members keep their order, so that output looks the same every time.
+/// A JSON value for output. Object properties keep their order, so that output is deterministic.
 package indirect enum JSON: Equatable {
     case null
     case bool(Bool)
@@ -16,17 +16,17 @@ package indirect enum JSON: Equatable {
         .string(Base64.encode(Array(bytes)))
     }
 
-    /// One line without spaces.
+    /// The compact, single-line encoding.
     package var text: String {
         var bytes: [UInt8] = []
         append(to: &bytes)
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// A text between quotation marks, with everything escaped that can't stand there as it is.
+    /// A string as a quoted and escaped JSON literal.
     package static func quoted(_ value: String) -> String { JSON.string(value).text }
 
-    /// Appends the line, in UTF-8.
+    /// Appends the compact encoding in UTF-8.
     package func append(to out: inout [UInt8]) {
         switch self {
         case .null: out.append(contentsOf: "null".utf8)
@@ -54,7 +54,7 @@ package indirect enum JSON: Equatable {
         }
     }
 
-    /// Appends a text in UTF-8 between quotation marks, escaped.
+    /// Appends UTF-8 bytes as a quoted and escaped JSON string.
     package static func appendQuoted(_ text: some Sequence<UInt8>, to out: inout [UInt8]) {
         out.append(UInt8(ascii: "\""))
         for byte in text {

@@ -1,6 +1,5 @@
 /// A parsed JSON value with its position in the source text.
 package struct JSONNode: Sendable {
-    /// The value.
     package enum Content: Sendable {
         case null
         case bool(Bool)
@@ -34,7 +33,7 @@ package struct JSONNode: Sendable {
     ) throws(JSONReader.Fault) -> JSONNode {
         var reader = JSONReader(text, maxDepth: maxDepth)
         let node = try parse(&reader, requirement)
-        guard reader.isAtEnd() else { throw reader.fault("nothing belongs behind the value") }
+        guard reader.isAtEnd() else { throw reader.fault("unexpected text after the value") }
         return node
     }
 
@@ -68,7 +67,7 @@ package struct JSONNode: Sendable {
             var object = Object()
             try reader.readObject { reader, name throws(JSONReader.Fault) in
                 if requirement == .uniqueKeys, object[name] != nil {
-                    throw reader.fault("this member is there already; remove one of them")
+                    throw reader.fault("duplicate property; remove one of them")
                 }
                 object.append(name, try parse(&reader, requirement))
             }

@@ -1,56 +1,55 @@
-/// Reads JSON (RFC 8259) front to back, a value at a time, without making a tree of it.
+/// A streaming JSON (RFC 8259) parser that reads one value at a time, without building a tree.
 ///
-/// Whoever reads knows what belongs where: `kind()` tells what comes next, and each value is taken by
-/// exactly one of the `read` functions. What stands there instead of what was asked for is a fault
-/// like any other.
+/// The caller drives it: `kind()` returns the type of the next value, and exactly one of the `read`
+/// functions consumes it. A value of an unexpected type is an error, like a syntax error.
 package struct JSONReader {
-    /// What is wrong with the text, and where.
+    /// A parse error with its position.
     package struct Fault: Error, Equatable {
-        /// The cause, for whoever wrote the text.
+        /// The cause, for the document's author.
         package var reason: String
-        /// Bytes in front of it.
+        /// The byte offset of the error.
         package let offset: Int
-        /// The members and places that lead to the value, such as `success[0].request_put`.
+        /// The path to the value, such as `success[0].request_put`.
         package var path = ""
 
-        /// What is wrong with a text as a whole, or at a place in it.
+        /// Creates an error at an offset, or for the whole document.
         package init(_ reason: String, offset: Int = 0) {
             self.reason = reason
             self.offset = offset
         }
     }
 
-    /// What a value is, by its first byte.
+    /// The type of a value, which its first byte determines.
     package enum Kind: String {
         case object = "an object"
         case array = "an array"
         case string = "a string"
         case number = "a number"
-        case bool = "true or false"
+        case bool = "a boolean"
         case null = "null"
     }
 
-    /// Bytes of a member's name that a fault repeats.
+    /// The maximum length of a property name that an error quotes.
     private static let maxNameBytes = 64
 
     private let bytes: [UInt8]
     private let maxDepth: Int
-    /// Bytes read so far.
+    /// The number of bytes consumed.
     package private(set) var offset = 0
     private var depth = 0
 
-    /// Reads from the first byte on; objects and arrays may stand `maxDepth` deep in each other.
+    /// Starts at the first byte. Objects and arrays may be nested `maxDepth` levels deep.
     package init(_ bytes: [UInt8], maxDepth: Int) {
         self.bytes = bytes
         self.maxDepth = maxDepth
     }
 
-    /// A fault here, or at another place.
+    /// Creates an error at the current offset, or at another one.
     package func fault(_ reason: String, at place: Int? = nil) -> Fault {
         Fault(reason, offset: place ?? offset)
     }
 
-    // MARK: - What comes
+    // MARK: - Lookahead
 
     private var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
@@ -60,16 +59,16 @@ package struct JSONReader {
         }
     }
 
-    /// Whether nothing but space is left.
+    /// Whether only whitespace is left.
     package mutating func isAtEnd() -> Bool {
         skipSpace()
         return next == nil
     }
 
-    /// What the next value is.
+    /// The type of the next value.
     package mutating func kind() throws(Fault) -> Kind {
         skipSpace()
-        guard let byte = next else { throw fault("a value is missing at the end") }
+        guard let byte = next else { throw fault("expected a value, found the end of the input") }
         switch byte {
         case UInt8(ascii: "{"): return .object
         case UInt8(ascii: "["): return .array
@@ -77,19 +76,19 @@ package struct JSONReader {
         case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"): return .number
         case UInt8(ascii: "t"), UInt8(ascii: "f"): return .bool
         case UInt8(ascii: "n"): return .null
-        // How files begin that Windows saved.
+        // Editors on Windows begin files with a byte order mark.
         case 0xef where offset == 0:
-            throw fault("a byte order mark stands before the value; save it as UTF-8 without one")
+            throw fault("a byte order mark precedes the value; save it as UTF-8 without one")
         case 0xfe where offset == 0, 0xff where offset == 0:
             throw fault("this looks like UTF-16; save it as UTF-8")
-        default: throw fault("no value begins with \(Self.description(of: byte))")
+        default: throw fault("expected a value, found \(Self.description(of: byte))")
         }
     }
 
     private mutating func expect(_ kind: Kind) throws(Fault) {
         let found = try self.kind()
         guard found == kind else {
-            throw fault("\(kind.rawValue) belongs here, not \(found.rawValue)")
+            throw fault("expected \(kind.rawValue), found \(found.rawValue)")
         }
     }
 
@@ -105,14 +104,14 @@ package struct JSONReader {
                 let isOtherWord = next.map { 0x61...0x7a ~= $0 | 0x20 } ?? false
                 throw fault(
                     isOtherWord
-                        ? "this isn't \(word); a string needs quotes" : "\(word) is cut off",
+                        ? "expected \(word); a string needs quotes" : "\(word) is truncated",
                     at: start)
             }
             offset += 1
         }
     }
 
-    /// Passes over the next value, whatever it is.
+    /// Skips the next value of any type.
     package mutating func skipValue() throws(Fault) {
         switch try kind() {
         case .string: _ = try readString()
@@ -124,16 +123,16 @@ package struct JSONReader {
         }
     }
 
-    // MARK: - Small values
+    // MARK: - Literals and numbers
 
-    /// Passes over `null` if it comes next.
+    /// Consumes the next value if it is `null`, and returns whether it was.
     package mutating func skipNull() throws(Fault) -> Bool {
         guard try kind() == .null else { return false }
         try take("null")
         return true
     }
 
-    /// The next value, which is `true` or `false`.
+    /// Reads a boolean.
     package mutating func readBool() throws(Fault) -> Bool {
         try expect(.bool)
         let value = next == UInt8(ascii: "t")
@@ -141,13 +140,13 @@ package struct JSONReader {
         return value
     }
 
-    /// The next value, which is a number, as it is written.
+    /// Reads a number and returns its source text.
     package mutating func readNumber() throws(Fault) -> ArraySlice<UInt8> {
         try expect(.number)
         let start = offset
         while let byte = next, Self.isPartOfNumber(byte) { offset += 1 }
         guard DecimalNumber.isNumber(bytes[start..<offset]) else {
-            throw fault("this isn't a number", at: start)
+            throw fault("invalid number", at: start)
         }
         return bytes[start..<offset]
     }
@@ -163,7 +162,7 @@ package struct JSONReader {
 
     // MARK: - Strings
 
-    /// The text of the next value, which is a string; in UTF-8.
+    /// Reads a string and returns its UTF-8 bytes.
     package mutating func readString() throws(Fault) -> [UInt8] {
         try expect(.string)
         let start = offset
@@ -176,21 +175,21 @@ package struct JSONReader {
                 text.append(contentsOf: bytes[pieceStart..<offset])
                 offset += 1
                 guard String(validating: text, as: UTF8.self) != nil else {
-                    throw fault("the string isn't UTF-8", at: start)
+                    throw fault("the string is not valid UTF-8", at: start)
                 }
                 return text
             case UInt8(ascii: "\\"):
                 text.append(contentsOf: bytes[pieceStart..<offset])
                 try readEscape(into: &text)
                 pieceStart = offset
-            case 0..<0x20: throw fault("a control character in a string is to be written \\u00…")
+            case 0..<0x20: throw fault("a string contains a control character; escape it as \\u00…")
             default: skipPlainText()
             }
         }
-        throw fault("the string has no end", at: start)
+        throw fault("unterminated string", at: start)
     }
 
-    /// Passes over what stands for itself in a string.
+    /// Skips the bytes of a string that need no unescaping.
     private mutating func skipPlainText() {
         offset = bytes.withUnsafeBufferPointer { bytes in
             var end = offset
@@ -217,20 +216,22 @@ package struct JSONReader {
         case UInt8(ascii: "t"): text.append(0x09)
         case UInt8(ascii: "u"):
             var value = try readFourDigits(start)
-            // Beyond the first 65,536 characters two of them make one.
+            // A code point above U+FFFF is written as a surrogate pair.
             if value & 0xfc00 == 0xd800, next == UInt8(ascii: "\\") {
                 offset += 1
-                guard next == UInt8(ascii: "u") else { throw fault("half a character", at: start) }
+                guard next == UInt8(ascii: "u") else {
+                    throw fault("unpaired surrogate", at: start)
+                }
                 offset += 1
                 let low = try readFourDigits(start)
-                guard low & 0xfc00 == 0xdc00 else { throw fault("half a character", at: start) }
+                guard low & 0xfc00 == 0xdc00 else { throw fault("unpaired surrogate", at: start) }
                 value = 0x10000 + (value & 0x3ff) << 10 + low & 0x3ff
             }
             guard let scalar = UnicodeScalar(value) else {
-                throw fault("half a character", at: start)
+                throw fault("unpaired surrogate", at: start)
             }
             text.append(contentsOf: Character(scalar).utf8)
-        default: throw fault("there is no \\\(Self.description(of: letter))", at: start)
+        default: throw fault("unknown escape sequence \\\(Self.description(of: letter))", at: start)
         }
     }
 
@@ -238,7 +239,7 @@ package struct JSONReader {
         var value: UInt32 = 0
         for _ in 0..<4 {
             guard let byte = next, let digit = Character(UnicodeScalar(byte)).hexDigitValue else {
-                throw fault("\\u takes four hexadecimal digits", at: start)
+                throw fault("\\u needs four hexadecimal digits", at: start)
             }
             value = value << 4 | UInt32(digit)
             offset += 1
@@ -248,7 +249,7 @@ package struct JSONReader {
 
     // MARK: - Objects and arrays
 
-    /// The next value, which is an object; `read` takes the value of each member.
+    /// Reads an object. `read` must consume the value of each property.
     package mutating func readObject(
         _ read: (inout JSONReader, _ name: [UInt8]) throws(Fault) -> Void
     ) throws(Fault) {
@@ -257,7 +258,7 @@ package struct JSONReader {
             let name = try reader.readString()
             reader.skipSpace()
             guard reader.next == UInt8(ascii: ":") else {
-                throw reader.fault("a colon belongs behind a member's name")
+                throw reader.fault("expected a colon after the property name")
             }
             reader.offset += 1
             do throws(Fault) {
@@ -268,7 +269,7 @@ package struct JSONReader {
         }
     }
 
-    /// The next value, which is an array; `read` takes each element.
+    /// Reads an array. `read` must consume each element.
     package mutating func readArray(
         _ read: (inout JSONReader) throws(Fault) -> Void
     ) throws(Fault) {
@@ -288,7 +289,7 @@ package struct JSONReader {
         until end: UInt8, _ read: (inout JSONReader) throws(Fault) -> Void
     ) throws(Fault) {
         guard depth < maxDepth else {
-            throw fault("objects and arrays may stand \(maxDepth) deep in each other")
+            throw fault("objects and arrays are nested more than \(maxDepth) levels deep")
         }
         depth += 1
         offset += 1
@@ -301,7 +302,7 @@ package struct JSONReader {
                 try read(&self)
                 skipSpace()
                 guard next == end || next == UInt8(ascii: ",") else {
-                    throw fault("a comma or \(Self.description(of: end)) belongs here")
+                    throw fault("expected a comma or \(Self.description(of: end))")
                 }
                 isOver = next == end
                 offset += 1
@@ -312,12 +313,12 @@ package struct JSONReader {
 }
 
 extension JSONReader.Fault: CustomStringConvertible {
-    /// Cause and place, for whoever wrote the text.
+    /// The path, cause and offset, for the document's author.
     package var description: String {
         "\(path.isEmpty ? "" : "\(path): ")\(reason) (byte \(offset) of the JSON)"
     }
 
-    /// The same fault, seen from one level further out.
+    /// The same error with a property name or index prepended to its path.
     fileprivate func inside(_ step: String) -> JSONReader.Fault {
         var fault = self
         let isJoined = path.isEmpty || path.hasPrefix("[")

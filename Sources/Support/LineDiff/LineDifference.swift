@@ -1,4 +1,4 @@
-/// What is different between two texts, line by line, as `diff -u` shows it.
+/// Computes line-by-line differences, in the style of `diff -u`.
 package enum LineDifference {
     /// One line of a comparison.
     package enum Line<Text: Equatable>: Equatable {
@@ -9,12 +9,12 @@ package enum LineDifference {
 
     /// `between` reports a longer changed region as replaced entirely: aligning is quadratic.
     private static let maxChangedLines: Int = 2_000
-    /// Lines around a change that are shown as well.
+    /// The number of context lines before and after a change.
     private static let contextLines = 3
-    /// Longer texts aren't compared line by line.
+    /// Texts with more lines are only summarized.
     private static let maxLines = 20_000
 
-    /// Nil if there is no difference.
+    /// Formats the differences with context; nil if the texts are equal.
     package static func text(from old: [UInt8], to new: [UInt8]) -> String? {
         guard old != new else { return nil }
         let (before, after) = (lines(old), lines(new))

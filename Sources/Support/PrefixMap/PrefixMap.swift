@@ -1,25 +1,25 @@
-/// Values by prefixes of keys. Of several prefixes that a key begins with, the longest counts alone, so a
-/// part of a tree can have a value of its own.
+/// A map from key prefixes to values with longest-prefix matching, so that a subtree can override
+/// its parent's value.
 ///
-/// Copying it costs nothing, and so does asking an empty one.
+/// Copying it takes constant time, and so does a lookup in an empty map.
 public struct PrefixMap<Value> {
     /// A prefix with its value.
     public struct Entry {
-        /// What keys begin with; empty for all keys.
+        /// The key prefix; empty for all keys.
         public let prefix: [UInt8]
-        /// What holds for them.
+        /// The value for the keys under the prefix.
         public let value: Value
-        /// The entry with the longest prefix that this prefix begins with; -1 for none.
+        /// The index of the entry with the longest proper prefix of this one; -1 for none.
         fileprivate var parent = -1
     }
 
-    /// Sorted by prefix.
+    /// The entries, sorted by prefix.
     public private(set) var entries: [Entry] = []
 
-    /// An empty map.
+    /// Creates an empty map.
     public init() {}
 
-    /// Values by their prefixes. Of two for the same prefix the later one counts.
+    /// Creates a map. If a prefix is repeated, its last value takes precedence.
     public init(_ values: some Sequence<(prefix: [UInt8], value: Value)>) {
         let all = Dictionary(values.map { ($0.prefix, $0.value) }, uniquingKeysWith: { $1 })
         entries = all.map { Entry(prefix: $0.key, value: $0.value) }
@@ -27,10 +27,10 @@ public struct PrefixMap<Value> {
         connect()
     }
 
-    /// Whether no key has a value.
+    /// Whether the map has no entries.
     @inlinable public var isEmpty: Bool { entries.isEmpty }
 
-    /// Gives a prefix a value, or takes it away.
+    /// Sets the value for a prefix; nil removes it.
     public mutating func set(_ value: Value?, for prefix: [UInt8]) {
         let place = countUpTo(prefix)
         if place > 0, entries[place - 1].prefix == prefix { entries.remove(at: place - 1) }
@@ -40,7 +40,7 @@ public struct PrefixMap<Value> {
         connect()
     }
 
-    /// Finds the parents: what a prefix begins with stands before it.
+    /// Recomputes the parents. In sorted order, an entry's parent always precedes it.
     private mutating func connect() {
         for place in entries.indices {
             var parent = place - 1
@@ -51,7 +51,7 @@ public struct PrefixMap<Value> {
         }
     }
 
-    /// How many prefixes come before a key or are the key.
+    /// The number of prefixes that sort before or equal to a key.
     private func countUpTo(_ key: [UInt8]) -> Int {
         var (low, high) = (0, entries.count)
         while low < high {
@@ -65,7 +65,7 @@ public struct PrefixMap<Value> {
         return low
     }
 
-    /// The entry that counts for a key.
+    /// The entry with the longest prefix of a key.
     @inlinable
     public func entry(for key: some Collection<UInt8>) -> Entry? {
         isEmpty ? nil : findEntry(for: Array(key))
@@ -82,8 +82,8 @@ public struct PrefixMap<Value> {
 
     @usableFromInline
     func findEntry(for key: [UInt8]) -> Entry? {
-        // Whatever the key begins with is the last prefix up to the key, or that one begins with
-        // it.
+        // Any prefix of the key is either the last entry at or before the key, or an ancestor of
+        // that entry.
         var place = countUpTo(key) - 1
         guard place >= 0 else { return nil }
         let prefix = entries[place].prefix

@@ -2,14 +2,14 @@
 struct CharacterClass: Sendable {
     enum Item: Sendable {
         case range(ClosedRange<UInt32>)
-        /// General categories of Unicode's.
+        /// Unicode general categories.
         case categories([Unicode.GeneralCategory])
         case other(CharacterClass)
     }
 
     var items: [Item] = []
     var isNegated = false
-    /// Whether capital and small letters are the same.
+    /// Whether matching is case-insensitive.
     var ignoresCase = false
 
     init(_ items: [Item], isNegated: Bool = false, ignoresCase: Bool = false) {
@@ -39,7 +39,7 @@ struct CharacterClass: Sendable {
         return isThere != isNegated
     }
 
-    /// The same for all forms of a letter, also for the sign for Kelvin and a k.
+    /// Folds case, which also maps the Kelvin sign to `k`.
     private static func small(_ scalar: UnicodeScalar) -> UnicodeScalar {
         scalar.upper.lower
     }
@@ -54,7 +54,7 @@ struct CharacterClass: Sendable {
         }
     }
 
-    /// What no character has been given to belongs to no class of Go's.
+    /// The general categories by name. As in Go, unassigned code points belong to none.
     private static let categories: [(category: Unicode.GeneralCategory, name: String)] = [
         (.uppercaseLetter, "Lu"), (.lowercaseLetter, "Ll"), (.titlecaseLetter, "Lt"),
         (.modifierLetter, "Lm"), (.otherLetter, "Lo"), (.nonspacingMark, "Mn"),
@@ -68,12 +68,12 @@ struct CharacterClass: Sendable {
         (.privateUse, "Co"),
     ]
 
-    /// The categories of a name such as `L` or `Lu`; none if there is no such name.
+    /// The categories for a name such as `L` or `Lu`; empty for an unknown name.
     static func categories(_ name: String) -> [Unicode.GeneralCategory] {
         name.isEmpty ? [] : categories.filter { $0.name.hasPrefix(name) }.map(\.category)
     }
 
-    /// The classes that a letter behind a backslash stands for; the capital one is the rest.
+    /// The Perl classes `\d`, `\s` and `\w`. The upper-case form is the complement.
     static func escaped(_ letter: UnicodeScalar) -> CharacterClass? {
         switch letter {
         case "d": CharacterClass("0"..."9")
@@ -88,7 +88,7 @@ struct CharacterClass: Sendable {
 
     static let word = CharacterClass("0"..."9", "A"..."Z", "_"..."_", "a"..."z")
 
-    /// The classes with names, as in `[[:alpha:]]`.
+    /// The POSIX classes, as in `[[:alpha:]]`.
     static func named(_ name: String) -> CharacterClass? {
         switch name {
         case "alnum": CharacterClass("0"..."9", "A"..."Z", "a"..."z")
@@ -110,13 +110,13 @@ struct CharacterClass: Sendable {
     }
 }
 
-/// A set of characters that knows at once what it says of ASCII.
+/// A character class with a precomputed bitmap for ASCII.
 struct CompiledClass: Sendable {
     private let set: CharacterClass
     private var low: UInt64 = 0
     private var high: UInt64 = 0
 
-    /// A single character, as most of an expression is.
+    /// A class of one character, which is the most common case.
     init(only scalar: UnicodeScalar) {
         set = CharacterClass([.range(scalar.value...scalar.value)])
         if scalar.value < 64 {

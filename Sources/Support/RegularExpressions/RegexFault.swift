@@ -1,20 +1,20 @@
-/// Why an expression can't be read, or why a text can't be searched to its end.
+/// An invalid pattern, or a limit that compiling or matching exceeded.
 package struct RegexFault: Error, Equatable {
-    /// For whoever wrote the expression, with what to do.
+    /// The cause and the remedy, for the pattern's author.
     package let reason: String
-    /// Whether a bound was reached, and not a mistake made.
+    /// Whether a limit was exceeded, as opposed to a syntax error.
     package let isLimit: Bool
 
-    /// All steps that the caller gave are taken.
+    /// The caller's step budget is exhausted.
     package static let outOfSteps = RegexFault(
-        "the regular expression takes too long; make it or the text shorter", isLimit: true)
+        "the regular expression takes too long; shorten it or the input", isLimit: true)
 
     init(_ reason: String, isLimit: Bool = false) {
         self.reason = reason
         self.isLimit = isLimit
     }
 
-    /// Takes steps from those that are left.
+    /// Deducts steps from a budget.
     static func spend(_ count: Int, from stepsLeft: inout Int) throws(RegexFault) {
         guard count <= stepsLeft else {
             stepsLeft = 0

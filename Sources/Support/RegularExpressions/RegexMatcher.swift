@@ -1,26 +1,27 @@
 import TextDecoding
 
-/// Follows a program through a text, all ways side by side: each character is looked at once, and each
-/// instruction at most once for it. Ways stand in the order in which the expression prefers them.
+/// A Pike VM, which runs all threads of a program in lockstep: it reads each character once, and
+/// executes each instruction at most once for it. Threads are kept in priority order.
 struct RegexMatcher {
     private struct Way {
         var instruction: Int
-        /// Begin and end of each group, -1 for none.
+        /// The start and end offset of each group; -1 if unset.
         var places: [Int]
     }
 
-    /// Instructions that count as a step.
+    /// The number of instructions that cost one step.
     private static let instructionsPerStep = 16
 
     private let program: RegexProgram
     private let text: [UInt8]
     private(set) var stepsLeft: Int
-    /// For each instruction, the last round in which a way came by. A round looks at one place.
+    /// For each instruction, the last round in which a thread reached it. A round handles one input
+    /// position.
     private var visited: [Int]
     private var round = 0
     private var work = 0
-    /// What `follow` has still to look at. An expression may have thousands of instructions in a row,
-    /// too many for calls in calls.
+    /// The work stack of `follow`. A program can have thousands of consecutive instructions, which
+    /// is too deep for recursion.
     private var open: [Way] = []
     private var openInstructions: [Int] = []
     /// Where the match of a lookbehind must end.
@@ -33,7 +34,7 @@ struct RegexMatcher {
         visited = Array(repeating: 0, count: program.instructions.count)
     }
 
-    /// The preferred match among those that begin first.
+    /// The leftmost match, and among those the one with the highest priority.
     mutating func match(from start: Int) throws(RegexFault) -> RegularExpression.Match? {
         var ways: [Way] = []
         var found: [Int]?
@@ -57,7 +58,7 @@ struct RegexMatcher {
             round += 1
             for way in ways {
                 if case .match = program.instructions[way.instruction] {
-                    // The ways behind this one are less preferred.
+                    // The remaining threads have lower priority.
                     found = way.places
                     break
                 }
@@ -81,9 +82,10 @@ struct RegexMatcher {
         }
     }
 
-    // MARK: - Whether, not where
+    // MARK: - Matching without captures
 
-    /// Whether anything fits. Without places to note, ways are mere instructions, and none is preferred.
+    /// Whether the pattern matches. Without captures, a thread is only an instruction index and has
+    /// no priority.
     mutating func fits() throws(RegexFault) -> Bool { try fits(from: 0, isAnchored: false) }
 
     private mutating func fits(from start: Int, isAnchored: Bool) throws(RegexFault) -> Bool {
@@ -92,7 +94,7 @@ struct RegexMatcher {
         var place = start
         round += 1
         while true {
-            // Unless anchored, a match may begin at every place.
+            // Unless anchored, a match may begin at every position.
             if !isAnchored || place == start, try follow(0, at: place, into: &ways) { return true }
             guard place < requiredEnd ?? text.count,
                 !ways.isEmpty || !(isAnchored || program.isAnchored)
@@ -112,7 +114,8 @@ struct RegexMatcher {
         }
     }
 
-    /// Follows a way up to the characters that it can take at a place. True if it comes to the end.
+    /// Advances a thread to the instructions that consume a character. Returns true if it reaches a
+    /// match.
     private mutating func follow(_ start: Int, at place: Int, into ways: inout [Int])
         throws(RegexFault) -> Bool
     {
@@ -166,13 +169,13 @@ struct RegexMatcher {
         return try matcher.fits(nextTo: place, isBehind: kind.isBehind) != kind.isNegated
     }
 
-    /// Whether a match begins at a place, or with `isBehind`, ends there.
+    /// Whether a match begins at an offset or, with `isBehind`, ends there.
     private mutating func fits(nextTo anchor: Int, isBehind: Bool) throws(RegexFault) -> Bool {
         requiredEnd = isBehind ? anchor : nil
         return try fits(from: isBehind ? 0 : anchor, isAnchored: !isBehind)
     }
 
-    // MARK: - Both
+    // MARK: - Shared helpers
 
     private mutating func pay(_ instructions: Int) throws(RegexFault) {
         work += instructions + 1
@@ -181,7 +184,7 @@ struct RegexMatcher {
         work %= Self.instructionsPerStep
     }
 
-    /// Follows a way up to the characters that it can take at a place.
+    /// Advances a thread to the instructions that consume a character or report a match.
     private mutating func follow(_ way: Way, at place: Int, into ways: inout [Way])
         throws(RegexFault)
     {

@@ -1,4 +1,4 @@
-/// What an expression consists of.
+/// A node in the syntax tree of a pattern.
 indirect enum RegexNode: Sendable {
     case empty
     case character(CompiledClass)
@@ -6,12 +6,12 @@ indirect enum RegexNode: Sendable {
     case lookaround(RegexNode, Lookaround)
     case group(RegexNode, number: Int)
     case sequence([RegexNode])
-    /// The first one that fits is preferred.
+    /// An alternation, which prefers earlier alternatives.
     case choice([RegexNode])
-    /// As many as possible, unless it is lazy.
+    /// A repetition, which is greedy unless `isLazy`.
     case repetition(RegexNode, least: Int, most: Int?, isLazy: Bool)
 
-    /// What is true between two characters.
+    /// A zero-width assertion.
     enum Assertion: Sendable {
         case startOfText, endOfText, startOfLine, endOfLine
         case wordBoundary, noWordBoundary
@@ -23,7 +23,7 @@ indirect enum RegexNode: Sendable {
         let isNegated: Bool
     }
 
-    /// Whether it fits where nothing is.
+    /// Whether the node can match the empty string.
     var canBeEmpty: Bool {
         switch self {
         case .empty, .assertion, .lookaround: true

@@ -1,7 +1,7 @@
 /// Escapes such as `\d` and `\x41`, and classes such as `[a-z]`.
 extension RegexParser {
     mutating func parseEscape() throws(RegexFault) -> RegexNode {
-        guard place + 1 < pattern.count else { throw fault("a \\ at the end stands for nothing") }
+        guard place + 1 < pattern.count else { throw fault("trailing backslash") }
         let letter = pattern[place + 1]
         switch letter {
         case "A": return assertion(.startOfText)
@@ -19,7 +19,7 @@ extension RegexParser {
         return .assertion(assertion)
     }
 
-    /// `\d`, `\pL` and the like; nil if something else stands here.
+    /// Parses `\d`, `\pL` and the like; nil if the input has no such class here.
     private mutating func parseEscapedClass() throws(RegexFault) -> CharacterClass? {
         guard next == "\\", place + 1 < pattern.count else { return nil }
         let letter = pattern[place + 1]
@@ -45,7 +45,7 @@ extension RegexParser {
         let categories = CharacterClass.categories(name ?? "")
         guard name == "Any" || !categories.isEmpty else {
             throw fault(
-                "\\p takes categories such as L, Lu or Nd; write scripts as ranges: [α-ω]")
+                "\\p supports only categories such as L, Lu or Nd; write scripts as ranges: [α-ω]")
         }
         return CharacterClass(
             name == "Any" ? [.range(0...0x10ffff)] : [.categories(categories)],
@@ -55,7 +55,7 @@ extension RegexParser {
 
     private mutating func parseEscapedCharacter() throws(RegexFault) -> UnicodeScalar {
         place += 1
-        guard let letter = next else { throw fault("a \\ at the end stands for nothing") }
+        guard let letter = next else { throw fault("trailing backslash") }
         place += 1
         switch letter {
         case "a": return "\u{07}"
@@ -70,21 +70,24 @@ extension RegexParser {
             guard digits.count == 4, digits.allSatisfy(\.isHexDigit),
                 let scalar = UInt32(digits, radix: 16).flatMap({ UnicodeScalar($0) })
             else {
-                throw fault("\\u takes four hexadecimal digits, and no surrogates; write \\x{…}")
+                throw fault(
+                    "\\u needs four hexadecimal digits and must not be a surrogate; write \\x{…}")
             }
             place += 4
             return scalar
         case "0": return try parseNumber(radix: 8, most: 2, orZero: true)
         case "1"..."7":
-            // A single digit would be a group's number, which RE2 doesn't have.
+            // A single digit would be a backreference, which RE2 does not support.
             guard let second = next, second >= "0", second <= "7" else {
-                throw fault("there is no \\\(letter) for what a group has matched")
+                throw fault("the backreference \\\(letter) is not supported")
             }
             place -= 1
             return try parseNumber(radix: 8, most: 3)
         default:
             let isWord = CharacterClass.word.contains(letter) && letter != "_"
-            guard letter.isASCII, !isWord else { throw fault("there is no \\\(letter)") }
+            guard letter.isASCII, !isWord else {
+                throw fault("unknown escape sequence \\\(letter)")
+            }
             return letter
         }
     }
@@ -104,7 +107,7 @@ extension RegexParser {
         if digits.isEmpty, orZero { return "\0" }
         guard radix == 8 || digits.count != 1 || pattern[place - 1] == "}",
             let number = UInt32(digits, radix: radix), let scalar = UnicodeScalar(number)
-        else { throw fault("\\x takes two hexadecimal digits, or more as \\x{…}") }
+        else { throw fault("\\x needs two hexadecimal digits, or more as \\x{…}") }
         return scalar
     }
 
@@ -119,13 +122,15 @@ extension RegexParser {
         while isFirst || next != "]" {
             guard next != nil else {
                 place = start
-                throw fault("the [ has no ]; write \\[ for the sign")
+                throw fault("missing closing ]; write \\[ for a literal bracket")
             }
             isFirst = false
             if take("[:") {
                 let isNegated = take("^")
                 guard let name = take(until: ":"), take("]"), var known = CharacterClass.named(name)
-                else { throw fault("between [: and :] stands a name such as alpha or digit") }
+                else {
+                    throw fault("expected a class name such as alpha or digit between [: and :]")
+                }
                 known.isNegated = isNegated
                 set.items.append(.other(known))
             } else if let known = try parseEscapedClass() {
@@ -146,13 +151,13 @@ extension RegexParser {
         place += 1
         let last = try parseClassCharacter()
         guard first <= last else {
-            throw fault("a range goes from a lower character to a higher one")
+            throw fault("invalid range; put the lower character first")
         }
         return first.value...last.value
     }
 
     private mutating func parseClassCharacter() throws(RegexFault) -> UnicodeScalar {
-        guard let scalar = next else { throw fault("the [ has no ]") }
+        guard let scalar = next else { throw fault("missing closing ]") }
         if scalar == "\\" { return try parseEscapedCharacter() }
         place += 1
         return scalar

@@ -1,14 +1,15 @@
-/// Reads an expression. Groups, choices and repetitions are read here, and what they are made of in
-/// `RegexParser+Characters`.
+/// Parses a pattern. This file handles groups, alternations and repetitions, and
+/// `RegexParser+Characters` handles escapes and classes.
 struct RegexParser {
-    /// Groups that may stand in each other. Each takes a piece of the stack.
+    /// The maximum nesting of groups. Each level uses stack space.
     private static let maxDepth = 100
-    /// Groups of one expression. A matcher notes the places of all of them for each way that it follows.
+    /// The maximum number of capture groups. The matcher stores the offsets of all of them in each
+    /// thread.
     private static let maxGroups = 100
-    /// What a repetition may count to, also when repetitions stand in each other.
+    /// The maximum repetition count, which also limits the product of nested repetitions.
     private static let maxCount = 1_000
 
-    /// What `(?i)` and the like change up to the end of a group.
+    /// The flags that `(?i)` and the like set until the end of a group.
     struct Flags {
         var ignoresCase = false
         var hasLines = false
@@ -26,16 +27,19 @@ struct RegexParser {
     private var depth = 0
     private var groupNames: [String] = [""]
 
-    /// An expression with the names of its groups; those without one have an empty one.
+    /// Returns the syntax tree and the group names, which are empty for unnamed groups.
     static func parse(
         _ pattern: [UInt8], syntax: RegularExpression.Syntax
     ) throws(RegexFault) -> (node: RegexNode, groupNames: [String]) {
         guard let text = String(validating: pattern, as: UTF8.self) else {
-            throw RegexFault("the expression isn't UTF-8; write other bytes as \\x{…}")
+            throw RegexFault(
+                "the regular expression is not valid UTF-8; write other bytes as \\x{…}")
         }
         var parser = RegexParser(pattern: Array(text.unicodeScalars), syntax: syntax)
         let node = try parser.parseChoice()
-        guard parser.next == nil else { throw parser.fault("a ) has no (; write \\) for the sign") }
+        guard parser.next == nil else {
+            throw parser.fault("unmatched ); write \\) for a literal parenthesis")
+        }
         return (node, parser.groupNames)
     }
 
@@ -55,7 +59,7 @@ struct RegexParser {
         return true
     }
 
-    /// What stands before a scalar, which is taken, too.
+    /// Consumes input through `end`, and returns what precedes it.
     mutating func take(until end: UnicodeScalar) -> String? {
         guard let last = pattern[place...].firstIndex(of: end) else { return nil }
         defer { place = last + 1 }
@@ -72,7 +76,7 @@ struct RegexParser {
 
     private mutating func parseChoice() throws(RegexFault) -> RegexNode {
         guard depth < Self.maxDepth else {
-            throw fault("groups may stand \(Self.maxDepth) deep in each other")
+            throw fault("groups are nested more than \(Self.maxDepth) levels deep")
         }
         depth += 1
         defer { depth -= 1 }
@@ -89,9 +93,11 @@ struct RegexParser {
                 continue
             }
             if atRepetition {
-                // Flags may stand between an item and its repetition.
+                // Flags may appear between an item and its repetition operator.
                 guard let last = nodes.popLast() else {
-                    throw fault("nothing stands before \(scalar); write \\\(scalar) for the sign")
+                    throw fault(
+                        "\(scalar) has nothing to repeat; write \\\(scalar) for a literal \(scalar)"
+                    )
                 }
                 nodes.append(try parseRepetition(of: last))
             } else if let item = try parseItem() {
@@ -101,7 +107,7 @@ struct RegexParser {
         return nodes.count == 1 ? nodes[0] : nodes.isEmpty ? .empty : .sequence(nodes)
     }
 
-    /// Everything up to `\E` stands for itself; only the last character can be repeated.
+    /// Parses literal text up to `\E`. A repetition applies only to its last character.
     private mutating func parseQuoted() throws(RegexFault) -> [RegexNode] {
         var nodes: [RegexNode] = []
         while let scalar = next, !take("\\E") {
@@ -117,19 +123,19 @@ struct RegexParser {
         var count = 0
         while let (least, most) = try parseCount() {
             guard count == 0 else {
-                throw fault("two repetitions follow each other; put the first into (?:…)")
+                throw fault("two repetition operators are adjacent; wrap the first in (?:…)")
             }
             count += 1
             let isLazy = take("?") != flags.isUngreedy
             node = .repetition(node, least: least, most: most, isLazy: isLazy)
             guard Self.product(of: node) <= Self.maxCount else {
-                throw fault("repetitions count to \(Self.maxCount) at most, all together")
+                throw fault("nested repetition counts multiply to more than \(Self.maxCount)")
             }
         }
         return node
     }
 
-    /// How often the innermost part of counted repetitions is written out.
+    /// The number of copies of the innermost node once counted repetitions are expanded.
     private static func product(of node: RegexNode) -> Int {
         switch node {
         case .empty, .character, .assertion: 1
@@ -157,7 +163,7 @@ struct RegexParser {
             place += 1
             return (0, 1)
         case "{":
-            // A brace without a count stands for itself.
+            // A brace without a count is a literal.
             let start = place
             place += 1
             guard let least = takeNumber() else {
@@ -171,7 +177,9 @@ struct RegexParser {
                 return nil
             }
             guard least <= Self.maxCount, most ?? least >= least, most ?? 0 <= Self.maxCount else {
-                throw fault("{\(least),…} counts from less to more, to \(Self.maxCount) at most")
+                throw fault(
+                    "invalid repetition {\(least),…}; use ascending counts of at most \(Self.maxCount)"
+                )
             }
             return (least, most)
         default: return nil
@@ -197,7 +205,7 @@ struct RegexParser {
                 : CompiledClass(only: scalar))
     }
 
-    /// One item; nil for flags, which only change what follows.
+    /// Parses one item; returns nil for flags, which only affect what follows.
     private mutating func parseItem() throws(RegexFault) -> RegexNode? {
         guard let scalar = next else { return nil }
         switch scalar {
@@ -231,20 +239,20 @@ struct RegexParser {
             if next == "=" || next == "!" { throw Self.lookAround(fault) }
             guard let name = take(until: ">"), !name.isEmpty,
                 name.unicodeScalars.allSatisfy({ CharacterClass.word.contains($0) })
-            else { throw fault("a group's name has letters, digits and _") }
+            else { throw fault("a group name can contain only letters, digits and _") }
             number = try addGroup(name)
         } else if take("?") {
             if next == "=" || next == "!" { throw Self.lookAround(fault) }
             if try parseFlags() { return nil }
         } else if syntax == .re2 {
-            // Schemas ask only whether a text matches, so their groups need no numbers.
+            // Schemas only test for a match, so their groups need not capture.
             number = try addGroup("")
         }
         let inner = try parseChoice()
         flags = outer
         guard take(")") else {
             place = start
-            throw fault("the ( has no ); write \\( for the sign")
+            throw fault("missing closing ); write \\( for a literal parenthesis")
         }
         if let lookaround { return .lookaround(inner, lookaround) }
         return number.map { .group(inner, number: $0) } ?? inner
@@ -257,11 +265,11 @@ struct RegexParser {
         return RegexNode.Lookaround(isBehind: opening.count == 3, isNegated: opening.last == "!")
     }
 
-    /// Gives a group its number.
+    /// Assigns the next number to a capture group.
     private mutating func addGroup(_ name: String) throws(RegexFault) -> Int {
         guard groupNames.count <= Self.maxGroups else {
             throw fault(
-                "an expression has \(Self.maxGroups) groups at most; write (?:…) for those that "
+                "there are more than \(Self.maxGroups) capture groups; write (?:…) for those that "
                     + "nothing refers to")
         }
         groupNames.append(name)
@@ -269,11 +277,11 @@ struct RegexParser {
     }
 
     private static func lookAround(_ fault: (String) -> RegexFault) -> RegexFault {
-        fault("there is no looking ahead or behind; match more and keep a part with (…) and $1")
+        fault("lookahead and lookbehind are not supported; capture a part with (…) and use $1")
     }
 
-    /// `i`, `-s` and so on. True if the group ends with them: then they hold up to the end of the group
-    /// around it.
+    /// Parses flags such as `i` or `-s`. Returns true if they end the group, in which case they
+    /// apply until the end of the enclosing group.
     private mutating func parseFlags() throws(RegexFault) -> Bool {
         var isOn = true
         while let letter = next {
@@ -286,9 +294,9 @@ struct RegexParser {
             case "-" where isOn: isOn = false
             case ":": return false
             case ")": return true
-            default: throw fault("behind (? stand i, m, s, U, a name as in ?P<name>, or a colon")
+            default: throw fault("expected i, m, s, U, a colon or a name as in ?P<name> after (?")
             }
         }
-        throw fault("the ( has no )")
+        throw fault("missing closing )")
     }
 }

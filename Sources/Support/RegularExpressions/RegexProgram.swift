@@ -1,30 +1,30 @@
-/// An expression as instructions that a matcher follows on all ways at once.
+/// A pattern compiled to instructions for `RegexMatcher`.
 struct RegexProgram {
     enum Instruction {
-        /// Takes a character of this set.
+        /// Consumes a character of the class with this index.
         case character(Int)
-        /// Goes on at both places; the first one is preferred.
+        /// Continues at both instructions, preferring the first.
         case split(Int, Int)
         case jump(Int)
-        /// Notes the place in the text.
+        /// Saves the current offset in a capture slot.
         case save(Int)
         case assertion(RegexNode.Assertion)
-        /// Holds if the subprogram with this index matches next to the place.
+        /// Succeeds if the subprogram with this index matches at the current offset.
         case lookaround(Int, RegexNode.Lookaround)
         case match
     }
 
-    /// Instructions that an expression may have. Each character of a text may meet all of them.
+    /// The maximum program size. Each input character may execute every instruction.
     static let maxInstructions = 20_000
 
     static let tooLarge = RegexFault(
-        "the regular expression is too large; make it shorter, or count to less in its repetitions",
+        "the regular expression is too large; shorten it, or lower its repetition counts",
         isLimit: true)
 
     private(set) var instructions: [Instruction] = []
     private(set) var classes: [CompiledClass] = []
     private(set) var subprograms: [RegexProgram] = []
-    /// Instructions, including those of subprograms.
+    /// The number of instructions, including those of subprograms.
     private(set) var size: Int = 0
     let groupNames: [String]
 
@@ -34,13 +34,13 @@ struct RegexProgram {
         try add(.match)
     }
 
-    /// Whether it fits at the text's beginning only.
+    /// Whether the pattern can match only at the start of the input.
     var isAnchored: Bool {
-        // The first instruction notes where the match begins.
+        // The first instruction saves the start of the match.
         if case .assertion(.startOfText) = instructions[1] { true } else { false }
     }
 
-    /// A group by its number, or all groups of a name.
+    /// The group with this number, or all groups with this name.
     func groups(_ name: String) -> [Int] {
         if let number = Int(name) { return number < groupNames.count ? [number] : [] }
         return groupNames.indices.filter { groupNames[$0] == name }
@@ -94,7 +94,8 @@ struct RegexProgram {
         of node: RegexNode, _ least: Int, _ most: Int?, _ isLazy: Bool
     ) throws(RegexFault) {
         guard let most else {
-            // `x*` is `(x+)?`: when x fits nothing, it fits nothing once.
+            // `x*` is compiled as `(x+)?`, so that an `x` that matches the empty string does so
+            // once.
             if least == 0 {
                 return try addOptional(isLazy) { program throws(RegexFault) in
                     try program.addLoop(node, isLazy)

@@ -1,18 +1,17 @@
 import TextDecoding
 
-/// A regular expression in RE2's syntax, as Go's `regexp` reads it. Matching takes time that grows
-/// with the text's length times the expression's, never faster: no expression and no text can hang
-/// it.
+/// A regular expression in the RE2 syntax of Go's `regexp`. Matching time is at most proportional
+/// to the input's length times the pattern's, so no pattern or input can hang it.
 ///
-/// The caller says how many steps it may take, and is left with the rest. A step is a few dozen
-/// nanoseconds of work, and the same on every machine.
+/// The caller passes a step budget, from which the work is deducted. A step is a few dozen
+/// nanoseconds of work, and the count is the same on every machine.
 ///
-/// Scripts such as `\p{Greek}` aren't known; `\p{L}` and the other general categories are.
+/// Scripts such as `\p{Greek}` are not supported; `\p{L}` and the other general categories are.
 package struct RegularExpression: Sendable {
-    /// The places where groups begin and end; the first one is the whole match.
+    /// The byte range of each group; the first is the whole match.
     package typealias Match = [Range<Int>?]
 
-    /// Which expressions are accepted.
+    /// The accepted pattern syntax.
     package enum Syntax: Sendable {
         case re2
         /// Adds what JSON Schemas use of ECMAScript: lookahead, lookbehind and `\uXXXX`. With a
@@ -22,27 +21,28 @@ package struct RegularExpression: Sendable {
 
     private let program: RegexProgram
 
-    /// How much memory it takes, and how much each character of a text may cost.
+    /// The program size, which determines the memory use and the worst-case cost per input
+    /// character.
     package var instructionCount: Int { program.size }
 
-    /// Reads an expression.
+    /// Compiles a pattern.
     package init(_ pattern: [UInt8], syntax: Syntax = .re2, stepsLeft: inout Int) throws(RegexFault)
     {
         guard pattern.count <= RegexProgram.maxInstructions else { throw RegexProgram.tooLarge }
-        // Reading an expression takes longer than looking at its text.
+        // Parsing a character costs more than matching one.
         try RegexFault.spend(4 * pattern.count, from: &stepsLeft)
         program = try RegexProgram(try RegexParser.parse(pattern, syntax: syntax))
         try RegexFault.spend(program.size / 16, from: &stepsLeft)
     }
 
-    /// Whether it fits anywhere in a text.
+    /// Whether the pattern matches anywhere in the input.
     package func matches(_ text: [UInt8], stepsLeft: inout Int) throws(RegexFault) -> Bool {
         var matcher = RegexMatcher(program, text, stepsLeft)
         defer { stepsLeft = matcher.stepsLeft }
         return try matcher.fits()
     }
 
-    /// All matches that don't overlap. An empty one directly behind another match doesn't count.
+    /// All non-overlapping matches. An empty match directly after another match is skipped.
     package func allMatches(
         in text: [UInt8], upTo count: Int = .max, stepsLeft: inout Int
     ) throws(RegexFault) -> [Match] {
@@ -64,6 +64,6 @@ package struct RegularExpression: Sendable {
         return matches
     }
 
-    /// A group by its number, or all groups of a name.
+    /// The group with this number, or all groups with this name.
     package func groups(_ name: String) -> [Int] { program.groups(name) }
 }

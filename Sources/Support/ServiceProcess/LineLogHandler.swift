@@ -2,13 +2,13 @@ import Glibc
 import JSONCoding
 import Logging
 
-/// How log lines look.
+/// The output format of log lines.
 package enum LogFormat: String, Sendable {
     case console
     case json
 }
 
-/// Writes one line per record to standard error: for people, or as a JSON object with fields.
+/// Writes one line per record to standard error, as plain text or as a JSON object.
 package struct LineLogHandler: LogHandler {
     /// A message may quote a client's key, and `RepeatedLines` keeps many messages in memory.
     private static let maxMessageBytes: Int = 16 << 10
@@ -18,12 +18,12 @@ package struct LineLogHandler: LogHandler {
     private let format: LogFormat
     private let repeated: RepeatedLines
 
-    /// A handler of its own for each logger.
+    /// Creates a handler. Each logger needs its own.
     package init(format: LogFormat) {
         self.format = format
         repeated = RepeatedLines { text, hiddenCount in
             let fields = [("count", JSON.string("\(hiddenCount)")), ("like", .string(text))]
-            Self.write("left out lines that said the same again", .warning, fields, as: format)
+            Self.write("suppressed repeated log lines", .warning, fields, as: format)
         }
     }
 
@@ -45,7 +45,7 @@ package struct LineLogHandler: LogHandler {
         Self.write(message, event.level, ordered, as: format)
     }
 
-    /// Numbers that were given as such stay numbers.
+    /// Converts a metadata value, keeping numbers numeric.
     private static func json(_ value: Logger.Metadata.Value) -> JSON {
         guard case .stringConvertible(let value) = value else { return .string("\(value)") }
         if let number = value as? Double { return .number(number) }
@@ -73,7 +73,7 @@ package struct LineLogHandler: LogHandler {
         writeToStandardError(Array((LogText.escaped(line) + "\n").utf8))
     }
 
-    /// A line that can't be written is lost: there is nobody left to tell.
+    /// Drops a line that cannot be written, because there is nowhere to report the error.
     private static func writeToStandardError(_ line: [UInt8]) {
         var rest = line[...]
         while !rest.isEmpty {
@@ -88,7 +88,7 @@ package struct LineLogHandler: LogHandler {
         }
     }
 
-    /// A text stands between quotation marks only if it would be misread without them.
+    /// Formats a field value, quoting a string only if it would be ambiguous without quotes.
     private static func plain(_ value: JSON) -> String {
         guard case .string(let text) = value else { return value.text }
         let isPlain = text.allSatisfy { !$0.isWhitespace && $0 != "\"" && $0 != "=" }

@@ -2,12 +2,12 @@ import Glibc
 
 /// The process's limit of open files.
 package enum OpenFileLimit {
-    /// More than this is never asked for: the kernel's own tables grow with it.
+    /// The highest limit to request, because the kernel's tables grow with it.
     private static let mostWanted: rlim_t = 1 << 20
     private static let usualSoftLimit: Int = 1_024
 
-    /// Raises the soft limit as far as the hard one allows, and returns the limit in force. Shells
-    /// and systemd leave it at 1,024 for the sake of programs that use `select`, which ours don't.
+    /// Raises the soft limit as far as the hard limit allows, and returns the result. Shells and
+    /// systemd leave it at 1,024 for programs that use `select`, which Martlet's do not.
     package static func raise() -> Int {
         let resource: __rlimit_resource_t = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limits: rlimit = rlimit()

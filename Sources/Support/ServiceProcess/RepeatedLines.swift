@@ -1,16 +1,16 @@
 import Dispatch
 import Synchronization
 
-/// Keeps one message from filling the log: of those with the same text the first few of a window are
-/// written, the others are counted and told together when the window ends.
+/// Rate-limits identical log messages. In each window the first few are written, and the number of
+/// suppressed ones is reported when the window ends.
 package final class RepeatedLines: Sendable {
-    /// Lines of one text that a window shows.
+    /// The number of identical messages that are written per window.
     package static let shownCount = 10
-    /// How long a window is, in seconds.
+    /// The duration of a window.
     package static let windowSeconds = 10
-    /// Texts that are told apart in a window; those beyond count as one.
+    /// The number of distinct messages that are tracked per window. Any others share one counter.
     package static let maxTexts = 1_000
-    private static let otherTexts = "lines of many other kinds"
+    private static let otherTexts = "various other messages"
 
     private struct Window {
         var counts: [String: Int] = [:]
@@ -20,12 +20,12 @@ package final class RepeatedLines: Sendable {
     private let window = Mutex(Window())
     private let tell: @Sendable (_ text: String, _ hiddenCount: Int) -> Void
 
-    /// `tell` is called at a window's end for each text of which lines were left out.
+    /// The callback runs at the end of a window, once for each message that had suppressed lines.
     package init(tell: @escaping @Sendable (_ text: String, _ hiddenCount: Int) -> Void) {
         self.tell = tell
     }
 
-    /// Whether a line with this text is to be written now.
+    /// Whether a line with this message should be written.
     package func admits(_ text: String) -> Bool {
         let (isShown, isFirst) = window.withLock { window in
             let isToldApart = window.counts[text] != nil || window.counts.count < Self.maxTexts
@@ -43,7 +43,7 @@ package final class RepeatedLines: Sendable {
         return isShown
     }
 
-    /// Tells what was left out and begins anew.
+    /// Reports the suppressed lines and starts a new window.
     package func endWindow() {
         let counts = window.withLock { window in
             let counts = window.counts

@@ -1,13 +1,13 @@
 import Glibc
 
-/// Tells systemd how far this process is, for units with `Type=notify` (sd_notify(3)).
+/// Notifies systemd of this process's state, for units with `Type=notify` (sd_notify(3)).
 package enum ServiceManager {
-    /// Sends lines such as `READY=1` to the socket that systemd names; without one, nobody asked.
+    /// Sends lines such as `READY=1` to `$NOTIFY_SOCKET`; does nothing if that is not set.
     package static func notify(_ lines: String...) {
         guard let name = getenv("NOTIFY_SOCKET") else { return }
         var path = Array(String(cString: name).utf8)
         var address = sockaddr_un()
-        // Names of abstract sockets begin with a zero, for which the variable has an @.
+        // An abstract socket's name begins with a NUL byte, which the variable writes as `@`.
         if path.first == UInt8(ascii: "@") { path[0] = 0 }
         guard !path.isEmpty, path.count < MemoryLayout.size(ofValue: address.sun_path) else {
             return

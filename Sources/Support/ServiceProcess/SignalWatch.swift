@@ -1,14 +1,15 @@
 import Dispatch
 import Glibc
 
-/// Calls back on chosen signals, which then no longer end the process.
+/// Calls a handler for chosen signals, which then no longer terminate the process.
 ///
-/// A signal that comes before the watch is in place does what it always does. It must not be ignored
-/// first: then one that comes in between is lost, and whoever sent it waits for an end that never comes.
+/// A signal that arrives before the handler is installed has its default action. Do not ignore the
+/// signals first: one that arrived in between would be lost, and its sender would wait forever for
+/// the process to exit.
 package final class SignalWatch {
     private var sources: [DispatchSourceSignal] = []
 
-    /// Returns when the watch is in place.
+    /// Returns when the handler is installed.
     package init(signals: [Int32], handler: @escaping @Sendable (Int32) -> Void) {
         let registered = DispatchGroup()
         for number in signals {
@@ -22,6 +23,6 @@ package final class SignalWatch {
         registered.wait()
     }
 
-    /// The signals do again what they always do.
+    /// Restores the signals' default actions.
     package func cancel() { for source in sources { source.cancel() } }
 }

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
 
-/// The time of day, for people to read: nothing waits by it.
+/// The wall-clock time, for display only. No timeout depends on it.
 package enum WallClock {
     /// Microseconds since 1970.
     package static var now: UInt64 {
@@ -11,10 +11,10 @@ package enum WallClock {
             clamping: time.tv_nsec) / 1_000
     }
 
-    /// As ISO 8601 has it, in UTC with milliseconds.
+    /// The current time in ISO 8601, in UTC with milliseconds.
     package static var text: String { text(milliseconds: now / 1_000) }
 
-    /// Such a text for a time since 1970.
+    /// Formats a Unix time in milliseconds in the same way.
     package static func text(milliseconds: UInt64) -> String {
         Date(timeIntervalSince1970: Double(milliseconds) / 1_000).formatted(
             .iso8601.year().month().day().timeZone(separator: .omitted)

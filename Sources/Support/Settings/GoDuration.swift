@@ -1,11 +1,11 @@
-/// Lengths of time as Go writes them: `500ms`, `2s`, `1m30s`; a bare number means seconds.
+/// Durations in Go's syntax, such as `500ms`, `2s` and `1m30s`. A bare number means seconds.
 public enum GoDuration {
     private static let units: [(name: String, nanoseconds: Double)] = [
         ("ns", 1), ("us", 1e3), ("µs", 1e3), ("μs", 1e3), ("ms", 1e6), ("s", 1e9), ("m", 60e9),
         ("h", 3600e9),
     ]
 
-    /// The length of time, or nil if the text is none.
+    /// Parses a duration; returns nil if the string is invalid.
     public static func parse(_ text: String) -> Duration? {
         let withUnit = text.allSatisfy(isPartOfNumber) ? text + "s" : text
         guard let total = nanoseconds(withUnit[...]), total < Double(Int64.max) else { return nil }

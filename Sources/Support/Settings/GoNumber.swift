@@ -1,6 +1,7 @@
-/// Whole numbers and truth values as Go's flags take them.
+/// Parses integers and booleans in the syntax of Go's flags.
 public enum GoNumber {
-    /// A whole number: `100`, `0x64`, `0b11`, `1_000`. A leading zero means nothing.
+    /// Parses an integer such as `100`, `0x64`, `0b11` or `1_000`. A leading zero does not mean
+    /// octal.
     public static func integer(_ text: String) -> Int64? {
         var digits = text[...]
         let isNegative = digits.first == "-"
@@ -17,7 +18,7 @@ public enum GoNumber {
         return Int64((isNegative ? "-" : "") + digits.filter { $0 != "_" }, radix: radix)
     }
 
-    /// What Go takes for true and false, and YAML's `yes`, `no`, `on` and `off`.
+    /// Parses Go's spellings of true and false, and YAML's `yes`, `no`, `on` and `off`.
     public static func truth(_ text: String) -> Bool? {
         switch text.lowercased() {
         case "1", "t", "true", "yes", "on": true

@@ -1,7 +1,7 @@
-/// Finds the name that somebody meant who wrote another one.
+/// Suggests a correction for a misspelled name.
 public enum NearestName {
-    /// The candidate that takes the fewest slips of the finger (a letter too many, too few, wrong, or
-    /// two that changed places), or nil if none is near.
+    /// The candidate with the smallest edit distance (insertions, deletions, substitutions and
+    /// transpositions); nil if none is close.
     public static func find(_ text: String, among candidates: some Sequence<String>) -> String? {
         let wanted = Array(text.lowercased().utf8)
         var nearest: (name: String, slips: Int)?

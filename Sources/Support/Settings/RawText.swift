@@ -1,14 +1,15 @@
-// Arguments, variables and file names are bytes and need not be UTF-8, but pass through code that
-// takes strings. A byte that is no UTF-8 becomes a character of its own, which no text has by
-// accident, and becomes the same byte again at the other end.
+// Arguments, environment variables and file names need not be UTF-8, but pass through code that
+// takes strings. Each invalid byte is therefore mapped to a private-use character, and mapped back
+// on output.
 
 extension String {
-    /// The characters that stand for single bytes, at the end of Unicode's last private area.
+    /// The first of the 256 scalars that represent raw bytes, at the end of Unicode's last private
+    /// use area.
     private static let firstRawScalar: UInt32 = 0x10_ff00
-    /// What their UTF-8 begins with, and little else does.
+    /// The first UTF-8 byte of those scalars, which is rare otherwise.
     private static let rawMark: UInt8 = 0xf4
 
-    /// The bytes as text; `rawBytes` gives back the same ones, whatever they are.
+    /// Decodes arbitrary bytes losslessly: `rawBytes` returns the same bytes.
     public init(rawBytes bytes: some Sequence<UInt8>) {
         let bytes = Array(bytes)
         if !bytes.contains(Self.rawMark), let text = String(validating: bytes, as: UTF8.self) {
@@ -32,7 +33,7 @@ extension String {
         self = String(text)
     }
 
-    /// What a C string holds, up to its zero.
+    /// Decodes a NUL-terminated C string losslessly.
     public init(rawCString start: UnsafePointer<CChar>) {
         var bytes: [UInt8] = []
         var next = start
@@ -43,7 +44,7 @@ extension String {
         self.init(rawBytes: bytes)
     }
 
-    /// The bytes that the text was made from; those of its UTF-8 if it was never bytes.
+    /// The bytes that the string was decoded from; for an ordinary string, its UTF-8.
     public var rawBytes: [UInt8] {
         guard utf8.contains(Self.rawMark) else { return Array(utf8) }
         var bytes: [UInt8] = []

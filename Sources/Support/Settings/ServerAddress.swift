@@ -1,19 +1,19 @@
-/// Where a server listens, as `http://host:port`, `https://host:port`, `host:port` or a host alone.
+/// A server address in the form `http://host:port`, `https://host:port`, `host:port` or `host`.
 public struct ServerAddress: Hashable, Sendable {
-    /// A name or an address as it was written; IPv6 addresses without brackets.
+    /// The host name or IP address as written; an IPv6 address has no brackets.
     public let host: String
-    /// The TCP port, 0 to 65535, or nil if there was none.
+    /// The TCP port, from 0 to 65535; nil if the address has none.
     public let port: Int?
-    /// Whether it is reached over TLS, by `https://` or `http://` in front; nil if there was neither.
+    /// True for `https://`, false for `http://`, and nil without a scheme.
     public let isSecure: Bool?
 
-    /// Why a text is no address.
+    /// The error for an invalid address.
     public struct Failure: Error, Hashable, Sendable {
-        /// What is wrong, to follow a colon.
+        /// The cause, worded to follow a colon in a message.
         public let reason: String
     }
 
-    /// Reads one address.
+    /// Parses one address.
     public init(_ text: String) throws(Failure) {
         var rest = SettingText.value(text)[...]
         let scheme = rest.prefix { $0 != ":" }
@@ -27,9 +27,10 @@ public struct ServerAddress: Hashable, Sendable {
             isSecure = nil
         }
         while rest.last == "/" { rest.removeLast() }
-        guard !rest.contains("/") else { throw Failure(reason: "a path has no meaning here") }
+        guard !rest.contains("/") else { throw Failure(reason: "the address must not have a path") }
         guard !rest.contains(where: \.isWhitespace) else {
-            throw Failure(reason: "there is a space in it; commas separate several servers")
+            throw Failure(
+                reason: "the address contains a space; separate several servers with commas")
         }
         let portText: Substring?
         (host, portText) = try Self.split(rest)
@@ -38,12 +39,12 @@ public struct ServerAddress: Hashable, Sendable {
 
     private static func foreign(_ scheme: Substring) -> Failure {
         switch scheme.lowercased() {
-        case "unix", "unixs": Failure(reason: "only TCP is supported, not sockets in files")
-        default: Failure(reason: "\"\(scheme)\" is no scheme that is known here")
+        case "unix", "unixs": Failure(reason: "only TCP is supported, not Unix domain sockets")
+        default: Failure(reason: "the scheme \"\(scheme)\" is not supported")
         }
     }
 
-    /// Parts host and port.
+    /// Splits an address into host and port.
     private static func split(_ text: Substring) throws(Failure) -> (String, Substring?) {
         var host = text
         var port: Substring?
@@ -51,14 +52,14 @@ public struct ServerAddress: Hashable, Sendable {
             host = text[..<bracket].dropFirst()
             let rest = text[bracket...].dropFirst()
             guard rest.isEmpty || rest.first == ":" else {
-                throw Failure(reason: "something other than a port follows the bracket")
+                throw Failure(reason: "only a port can follow the closing bracket")
             }
             if !rest.isEmpty { port = rest.dropFirst() }
         } else if let colon = text.lastIndex(of: ":") {
             host = text[..<colon]
             port = text[colon...].dropFirst()
-            // An IPv6 address without brackets has always been taken where a port follows. Without
-            // one its last group would be taken for the port.
+            // Released versions accept an IPv6 address without brackets if a port follows. Without
+            // a port, its last group would be mistaken for one.
             guard !host.contains(":") || isIPv6(host) else {
                 throw Failure(reason: "an IPv6 address needs brackets, as in [::1]:2379")
             }
@@ -67,7 +68,7 @@ public struct ServerAddress: Hashable, Sendable {
         return (String(host), port)
     }
 
-    /// Tells an IPv6 address from what can't be one; the system checks it when it is used.
+    /// A rough syntax check for an IPv6 address. The system validates it fully when it is used.
     private static func isIPv6(_ host: Substring) -> Bool {
         let groups = host.prefix { $0 != "%" }.split(
             separator: ":", omittingEmptySubsequences: false)
@@ -78,7 +79,7 @@ public struct ServerAddress: Hashable, Sendable {
 
     private static func port(_ text: Substring) throws(Failure) -> Int {
         guard let number = Int(text), (0...65_535).contains(number) else {
-            throw Failure(reason: "the port is no number from 1 to 65535")
+            throw Failure(reason: "the port must be a number from 1 to 65535")
         }
         return number
     }

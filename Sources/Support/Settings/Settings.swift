@@ -1,15 +1,15 @@
-// Settings as people type them: into flags, variables, and the files that set variables.
+// Settings: parsing of values from flags, environment variables and environment files.
 //
-// Promise. A text has one meaning in Martlet, whichever program reads it and wherever it stands.
-// What surrounds a value by accident is taken off: spaces, the end of a line from Windows, and the
-// quotes that shells remove but `docker --env-file` and copied documents leave in place. What can't
-// be read is refused with the reason; whoever reads it adds which flag or variable it came from.
+// A value is parsed in the same way in every Martlet program, whatever its source. Accidental
+// surrounding characters are removed: spaces, a Windows line ending, and the quotes that a shell
+// would remove but that `docker --env-file` and pasted text leave in place. An invalid value is
+// rejected with a reason, to which the caller adds the name of the flag or variable.
 
-/// Texts of settings without what surrounds them by accident.
+/// Removes accidental surrounding characters from setting values.
 public enum SettingText {
     private static let quotes: Set<Character> = ["\"", "'", "“", "”", "‘", "’"]
 
-    /// The value without spaces and quotes at both ends.
+    /// The value without leading and trailing whitespace and quotes.
     public static func value(_ text: some StringProtocol) -> String {
         func surrounds(_ character: Character) -> Bool {
             character.isWhitespace || quotes.contains(character)
@@ -20,7 +20,7 @@ public enum SettingText {
         return String(rest)
     }
 
-    /// The values of a list separated by commas; a comma too many is no value.
+    /// The values of a comma-separated list, without empty ones.
     public static func list(_ text: String) -> [String] {
         text.split(separator: ",").map { value($0) }.filter { !$0.isEmpty }
     }

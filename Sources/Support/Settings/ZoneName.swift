@@ -1,7 +1,7 @@
 /// The name of a failure domain, such as a data center. The syntax is that of a Kubernetes label
 /// value, so that a node's `topology.kubernetes.io/zone` is always valid.
 public enum ZoneName {
-    /// The longest name.
+    /// The maximum length of a name.
     public static let maxBytes: Int = 63
 
     /// The syntax, for error messages.

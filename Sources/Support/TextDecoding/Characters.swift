@@ -1,13 +1,12 @@
-/// Characters in bytes, read as Go does: a byte that belongs to none counts as one, U+FFFD.
+/// A character decoded from UTF-8 as in Go: each invalid byte becomes one U+FFFD.
 package struct DecodedCharacter: Equatable {
-    /// Its number.
     package let scalar: UnicodeScalar
-    /// Bytes that it takes.
+    /// The encoded length in bytes.
     package let size: Int
 
     private static let invalid = DecodedCharacter(scalar: "\u{fffd}", size: 1)
 
-    /// Whether it stands for a byte that isn't UTF-8; a U+FFFD in the text takes three.
+    /// Whether it replaces an invalid byte. A real U+FFFD has three bytes.
     package var isInvalid: Bool { size == 1 && scalar == "\u{fffd}" }
 
     private init(scalar: UnicodeScalar, size: Int) {
@@ -15,7 +14,7 @@ package struct DecodedCharacter: Equatable {
         self.size = size
     }
 
-    /// The character that begins at a place.
+    /// Decodes the character at an offset.
     package init(_ bytes: [UInt8], at place: Int) {
         self = Self.read(bytes, at: place) ?? Self.invalid
     }
@@ -42,16 +41,14 @@ package struct DecodedCharacter: Equatable {
     }
 }
 
-/// The characters of a text, one after the other.
+/// Iterates over the characters of possibly invalid UTF-8.
 package struct Characters: Sequence, IteratorProtocol {
     private let bytes: [UInt8]
-    /// Where the next one begins.
+    /// The offset of the next character.
     package private(set) var place = 0
 
-    /// All characters of a text.
     package init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    /// The next character.
     package mutating func next() -> DecodedCharacter? {
         guard place < bytes.count else { return nil }
         let first = bytes[place]
@@ -62,7 +59,7 @@ package struct Characters: Sequence, IteratorProtocol {
 }
 
 extension UnicodeScalar {
-    /// Letters, as Go's `unicode.IsLetter` sees them.
+    /// Whether it is a letter, as defined by Go's `unicode.IsLetter`.
     package var isLetter: Bool {
         switch properties.generalCategory {
         case .uppercaseLetter, .lowercaseLetter, .titlecaseLetter, .modifierLetter, .otherLetter:
@@ -71,10 +68,10 @@ extension UnicodeScalar {
         }
     }
 
-    /// Decimal digits of any script.
+    /// Whether it is a decimal digit in any script.
     package var isDigit: Bool { properties.generalCategory == .decimalNumber }
 
-    /// What `%q` writes as it is: what leaves ink, and the plain space.
+    /// Whether Go's `%q` leaves it unescaped: graphic characters and the ASCII space.
     package var isPrintable: Bool {
         if isASCII { return value >= 0x20 && value < 0x7f }
         switch properties.generalCategory {

@@ -1,19 +1,18 @@
 extension UnicodeScalar {
-    /// The small letter for a capital one, as Go's `unicode.ToLower` has it: always a single
-    /// character.
+    /// The lower-case mapping of Go's `unicode.ToLower`, which is always a single character.
     package var lower: UnicodeScalar {
-        // Unicode's one letter whose small form keeps its dot as a second character.
+        // U+0130 is the only letter whose full lower-case mapping has two characters.
         if self == "\u{130}" { return "i" }
         return Self.only(properties.lowercaseMapping, or: self)
     }
 
-    /// The capital letter for a small one.
+    /// The single-character upper-case mapping.
     package var upper: UnicodeScalar {
-        // Some Greek letters have a capital of one letter only for the beginning of a word.
+        // Some Greek letters have a single-character mapping only for title case.
         Self.only(properties.uppercaseMapping, or: title)
     }
 
-    /// The capital letter for the beginning of a word.
+    /// The single-character title-case mapping.
     package var title: UnicodeScalar { Self.only(properties.titlecaseMapping, or: self) }
 
     private static func only(_ text: String, or scalar: UnicodeScalar) -> UnicodeScalar {

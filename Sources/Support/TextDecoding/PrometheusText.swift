@@ -1,7 +1,7 @@
 /// Escaping for Prometheus's text format.
 ///
-/// It works on Unicode scalars. As a `Character`, CRLF is not a line feed, and a quotation mark that
-/// is followed by a combining mark is not a quotation mark.
+/// It works on Unicode scalars. As a `Character`, CRLF is not a line feed, and a quotation mark
+/// that is followed by a combining mark is not a quotation mark.
 package enum PrometheusText {
     /// `name="value"`.
     package static func label(_ name: String, _ value: String) -> String {

@@ -1,11 +1,10 @@
 /// Why `YAMLTreeReader` rejected a text. Callers word the message, because only they know whether
 /// it may quote the text.
 package struct YAMLError: Error, Equatable {
-    /// The cause.
     package enum Kind: Equatable, Sendable {
-        /// Invalid UTF-8 or a control character, in libyaml's words.
+        /// Invalid UTF-8 or a control character, with libyaml's message.
         case encoding(String)
-        /// In libyaml's words. `isTabIndented` flags the most common cause.
+        /// A syntax error, with libyaml's message. `isTabIndented` flags the most common cause.
         case syntax(String, isTabIndented: Bool)
         case undefinedAlias(String)
         case aliasNotAllowed
@@ -16,9 +15,9 @@ package struct YAMLError: Error, Equatable {
     }
 
     package let kind: Kind
-    /// One-based.
+    /// The 1-based line.
     package let line: Int
-    /// One-based, in characters.
+    /// The 1-based column, in characters.
     package let column: Int
 
     /// A description of the cause that quotes nothing from the text.
@@ -26,9 +25,9 @@ package struct YAMLError: Error, Equatable {
         switch kind {
         case .encoding(let problem), .syntax(let problem, _): problem
         case .undefinedAlias: "an alias (*name) has no anchor (&name) before it"
-        case .aliasNotAllowed: "references to other places (*name) aren't read"
+        case .aliasNotAllowed: "aliases (*name) are not supported"
         case .duplicateKey: "a key appears twice"
-        case .tooDeep(let limit): "lists and maps may stand \(limit) deep in each other"
+        case .tooDeep(let limit): "lists and maps are nested more than \(limit) levels deep"
         case .excessiveAliasing:
             "aliases expand to more than \(YAMLTreeReader.maxAliasedNodes) values"
         case .secondDocument: "a second document begins here"

@@ -1,13 +1,11 @@
-/// Why a YAML file can't be read.
+/// An error in a YAML settings file, with a remedy.
 package struct YAMLFault: Error, Equatable {
-    /// Counted from one; nil if it is about the whole file.
+    /// The 1-based line; nil if the error concerns the whole file.
     package var line: Int?
-    /// What is wrong.
     package var cause: String
-    /// What to do.
     package var remedy: String
 
-    /// A fault in a line, or in the file as a whole.
+    /// Creates an error for a line, or for the whole file.
     package init(line: Int? = nil, cause: String, remedy: String) {
         self.line = line
         self.cause = cause

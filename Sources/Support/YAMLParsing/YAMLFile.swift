@@ -31,19 +31,19 @@ package enum YAMLFile {
         let remedy: String
         switch error.kind {
         case .encoding:
-            cause = "the text isn't UTF-8 (\(cause))"
+            cause = "the file is not valid UTF-8 (\(cause))"
             remedy = "save the file as UTF-8"
         case .syntax(_, isTabIndented: true):
             cause = "the line begins with a tab"
-            remedy = "YAML takes spaces only; use them instead"
+            remedy = "indent with spaces, because YAML does not allow tabs"
         case .syntax:
             remedy =
                 "write settings as `name: value`, all beginning in the same column, and put quotes "
                 + "around values with special characters"
         case .undefinedAlias: remedy = "define the anchor, or put quotes around the value"
-        case .aliasNotAllowed: remedy = "write the value out"
+        case .aliasNotAllowed: remedy = "replace the alias with its value"
         case .duplicateKey: remedy = "remove one of them"
-        case .tooDeep: remedy = "write it flatter"
+        case .tooDeep: remedy = "reduce the nesting"
         case .excessiveAliasing: remedy = "use fewer aliases"
         case .secondDocument: remedy = secondDocumentRemedy
         }

@@ -1,7 +1,6 @@
-/// A YAML or JSON value with aliases and merge keys resolved. Scalars stay text: their type is the
-/// caller's decision.
+/// A YAML or JSON value with aliases and merge keys resolved. Scalars are kept as strings, because
+/// the caller determines their type.
 package struct YAMLNode: Sendable {
-    /// The value.
     package enum Content: Sendable {
         /// A plain scalar has neither quotes nor a block indicator.
         case scalar(String, isPlain: Bool, tag: String?)
@@ -19,9 +18,9 @@ package struct YAMLNode: Sendable {
     }
 
     package let content: Content
-    /// One-based.
+    /// The 1-based line.
     package let line: Int
-    /// One-based, in characters. Known for YAML only.
+    /// The 1-based column, in characters. It is known only for YAML.
     package var column: Int = 1
 
     /// The text of a scalar.

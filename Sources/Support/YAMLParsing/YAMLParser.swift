@@ -1,35 +1,33 @@
 import CYAML
 
-/// Reads YAML with libyaml, an event after the other, with all that an event says: marks, tags and
-/// whether a word had quotes. What the events make together is the caller's to say.
+/// A wrapper around libyaml's event parser. Events include anchors, tags and whether a scalar was
+/// quoted; the caller builds the tree.
 final class YAMLParser {
-    /// A part of the text.
     enum Event {
-        /// A word or a text. The anchor is what `&name` in front of it says, and the tag what
-        /// `!name` says.
+        /// A scalar with its anchor (`&name`) and tag (`!name`).
         case scalar(String, isPlain: Bool, anchor: String?, tag: String?)
         case startOfList(anchor: String?)
         case startOfMap(anchor: String?)
-        /// `*name`, which stands for what `&name` marks.
+        /// `*name`, which refers to the node with the anchor `&name`.
         case alias(String)
-        /// Of a list, a map or the whole text.
+        /// The end of a list, a map or the stream.
         case end
         case startOfDocument
-        /// The end of a document, or the text's beginning.
+        /// The end of a document, or the start of the stream.
         case other
     }
 
-    /// On the heap, because libyaml keeps pointers into both.
+    /// The parser and its input are on the heap, because libyaml keeps pointers into both.
     private let parser = UnsafeMutablePointer<yaml_parser_t>.allocate(capacity: 1)
     private let input: UnsafeMutableBufferPointer<UInt8>
-    /// Where the last event began; both counted from one.
+    /// The 1-based line on which the last event began.
     private(set) var line = 1
-    /// In characters.
+    /// The 1-based column of that event, in characters.
     private(set) var column = 1
 
     init(_ text: [UInt8]) {
         guard yaml_parser_initialize(parser) == 1 else {
-            preconditionFailure("libyaml has no memory for a parser")
+            preconditionFailure("libyaml cannot allocate a parser")
         }
         input = .allocate(capacity: text.count)
         _ = input.initialize(from: text)
@@ -42,7 +40,6 @@ final class YAMLParser {
         input.deallocate()
     }
 
-    /// The next event.
     func next() throws(YAMLError) -> Event {
         var event = yaml_event_t()
         guard yaml_parser_parse(parser, &event) == 1 else { throw fault }
@@ -83,9 +80,9 @@ final class YAMLParser {
     }
 
     private var fault: YAMLError {
-        let problem = parser.pointee.problem.map { String(cString: $0) } ?? "no memory"
+        let problem = parser.pointee.problem.map { String(cString: $0) } ?? "out of memory"
         guard parser.pointee.error != YAML_READER_ERROR else {
-            // What can't be read as characters has a place in bytes only.
+            // libyaml reports an encoding error only as a byte offset.
             let before = input.prefix(parser.pointee.problem_offset)
             let lineStart = before.lastIndex(of: 0x0a).map { $0 + 1 } ?? 0
             return YAMLError(
@@ -94,7 +91,7 @@ final class YAMLParser {
         }
         let mark = parser.pointee.problem_mark
         let lastLine = input[(input.lastIndex(of: 0x0a).map { $0 + 1 } ?? 0)...]
-        // The library begins a new line behind a text that doesn't end with one.
+        // libyaml reports a position on an extra line if the input lacks a trailing newline.
         guard
             mark.column > 0 || mark.line == 0 || lastLine.isEmpty || mark.index < characters(input)
         else { return syntaxError(problem, line: mark.line, column: characters(lastLine) + 1) }

@@ -3,7 +3,7 @@ package struct YAMLTreeReader {
     /// How aliases and merge keys are treated.
     package enum Mode {
         case resolveAliases
-        /// The same, and keys must be unique.
+        /// Resolves aliases, and requires unique keys.
         case resolveStrictly
         /// An alias is an error, and `<<` is an ordinary key.
         case rejectAliases
@@ -12,7 +12,7 @@ package struct YAMLTreeReader {
         case validate
     }
 
-    /// The nodes that all aliases of a text may add ("billion laughs").
+    /// The limit on the nodes that alias expansion may add, against the "billion laughs" attack.
     package static let maxAliasedNodes: Int = 1_000_000
     /// A long scalar is charged as several nodes.
     private static let bytesPerNode: Int = 64
@@ -160,7 +160,7 @@ package struct YAMLTreeReader {
         return merged + own
     }
 
-    /// What `<<: value` contributes, or nil unless the value is a mapping or a sequence of them.
+    /// The entries of `<<: value`; nil unless the value is a mapping or a sequence of them.
     /// Earlier mappings take precedence (yaml.org/type/merge.html), so they come last.
     private static func entries(merging value: YAMLNode) -> [YAMLNode.Entry]? {
         let sources = if case .sequence(let elements) = value.content { elements } else { [value] }

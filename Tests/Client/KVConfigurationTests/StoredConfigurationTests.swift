@@ -190,7 +190,7 @@ extension StoredConfiguration {
     func depth() {
         let deep = String(repeating: #"{"a":"#, count: 40) + "1" + String(repeating: "}", count: 40)
         let fault = StoredConfiguration(["/app/x": deep]).fault("x.a", .int)
-        #expect(fault?.hasSuffix("lists and maps may stand 32 deep in each other") == true)
+        #expect(fault?.hasSuffix("lists and maps are nested more than 32 levels deep") == true)
     }
 
     // MARK: - Secrets

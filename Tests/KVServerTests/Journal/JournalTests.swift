@@ -239,7 +239,7 @@ import Testing
     @Test(
         "an invalid trace setting produces a warning and does not prevent the startup",
         arguments: [
-            ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:x", "the port is no number"),
+            ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:x", "the port must be a number"),
             ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "http/protobuf and http/json"),
             ("OTEL_EXPORTER_OTLP_HEADERS", "secret", "is not of the form name=value"),
             ("OTEL_TRACES_SAMPLER", "jaeger_remote", "unknown"),

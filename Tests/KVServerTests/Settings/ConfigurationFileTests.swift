@@ -110,7 +110,7 @@ struct ConfigurationFileTests {
             ("name: [a, b]", "m.yaml:1: name is a list"),
             ("name:\n  first: a", "m.yaml:1: name is not a section"),
             ("name: a\n---\nname: b", "m.yaml:2: a second document"),
-            ("name: &a x\ndata-dir: *a", "m.yaml:2: references to other places"),
+            ("name: &a x\ndata-dir: *a", "m.yaml:2: aliases (*name) are not supported"),
             ("heartbeat-interval: 1,000", "m.yaml:1: heartbeat-interval is \"1,000\""),
             ("heartbeat-interval: 100ms", "use an integer"),
             ("listen-client-urls: unix://a:1", "m.yaml:1: listen-client-urls has"),
@@ -140,6 +140,6 @@ struct ConfigurationFileTests {
         let error = #expect(throws: StartupError.self) {
             try ConfigurationFile.settings(in: bytes, called: "m.yaml")
         }
-        #expect(error?.description.contains("m.yaml:2: the text isn't UTF-8") == true)
+        #expect(error?.description.contains("m.yaml:2: the file is not valid UTF-8") == true)
     }
 }

@@ -55,12 +55,12 @@ struct BoundTests {
         let chain = (0..<500).map { "\"a\($0)\": {\"$ref\": \"#/$defs/a\($0 + 1)\"}" }.joined(
             separator: ",")
         let cases: [(String, String, String)] = [
-            ("json", repeated("[", deep), "100 deep"),
-            ("json", repeated("{\"a\":", deep), "100 deep"),
+            ("json", repeated("[", deep), "100 levels deep"),
+            ("json", repeated("{\"a\":", deep), "100 levels deep"),
             ("yaml", repeated("[", deep), "deep"), ("yaml", repeated("- ", deep), "deep"),
             ("yaml", repeated("{a: ", deep), "deep"), ("yaml", repeated("? ", deep), "deep"),
             ("schema \(tree)", repeated("[", 99) + "1" + repeated("]", 99), "an array or a string"),
-            ("schema \(tree)", repeated("[", 101) + repeated("]", 101), "100 deep"),
+            ("schema \(tree)", repeated("[", 101) + repeated("]", 101), "100 levels deep"),
             (
                 "schema {\"$ref\": \"#/$defs/a0\", \"$defs\": {\(chain), \"a500\": true}}", "1",
                 "400 nested schemas"
@@ -80,7 +80,7 @@ struct BoundTests {
     func rules() {
         for (rule, words) in [
             ("one-of \(repeated("a", RuleBounds.ruleBytes))", "bytes; the maximum is"),
-            ("schema \(repeated("{\"not\":", 101))", "100 deep"),
+            ("schema \(repeated("{\"not\":", 101))", "100 levels deep"),
             (
                 "schema {\"allOf\": [\(repeated("{\"pattern\": \"a{1000}\"},", 200)) true]}",
                 "instructions"

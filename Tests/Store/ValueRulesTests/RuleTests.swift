@@ -8,8 +8,10 @@ struct RuleTests {
         (
             "json", ["{}", " [1, \"a\"]\n", "null", "1e3"],
             [
-                ("", "missing"), ("{\"a\": }", "line 1, column 7"), ("a", "no value begins with a"),
-                ("1 2", "nothing belongs behind"), ("{\"a\": 1, \"a\": 2}", "already"),
+                ("", "found the end of the input"), ("{\"a\": }", "line 1, column 7"),
+                ("a", "expected a value, found a"),
+                ("1 2", "unexpected text after the value"),
+                ("{\"a\": 1, \"a\": 2}", "duplicate property"),
             ]
         ),
         (
@@ -138,7 +140,7 @@ struct RuleTests {
         ("one-of a,,b", "column 10: a value is missing"), ("one-of []", "at least one string"),
         ("one-of [1]", "column 9: expected a string"),
         ("pattern", "expected a regular expression"),
-        ("pattern a)", "a ) has no ("), ("schema", "expected a JSON Schema"),
+        ("pattern a)", "unmatched )"), ("schema", "expected a JSON Schema"),
         ("schema\n{\"type\":\n \"x\"}", "type (line 3, column 2): the type must be"),
     ]
 

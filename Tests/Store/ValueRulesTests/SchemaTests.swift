@@ -92,7 +92,7 @@ struct SchemaTests {
         ),
         (
             #"{"properties": {"a": {}}}"#, "{\"a\": 1,\n \"a\": 2}",
-            "a (line 2, column 6): this member is there already; remove one of them"
+            "a (line 2, column 6): duplicate property; remove one of them"
         ),
     ]
 
@@ -146,9 +146,9 @@ struct SchemaTests {
         (#"{"minimum": "1"}"#, "expected a number"),
         (#"{"multipleOf": 0}"#, "a positive number"),
         (#"{"multipleOf": 1.0000000000000000001}"#, "at most 18 digits"),
-        (#"{"pattern": "a("}"#, "the ( has no )"),
-        (#"{"pattern": "(a)\\1"}"#, "what a group has matched"),
-        (#"{"patternProperties": {"[": {}}}"#, "the [ has no ]"),
+        (#"{"pattern": "a("}"#, "missing closing )"),
+        (#"{"pattern": "(a)\\1"}"#, "backreference"),
+        (#"{"patternProperties": {"[": {}}}"#, "missing closing ]"),
         (#"{"format": "int32"}"#, "the format \"int32\" is not supported"),
         (#"{"then": {}}"#, "then has no effect without if"),
         (#"{"minContains": 1}"#, "minContains has no effect without contains"),

@@ -52,7 +52,7 @@ struct DocumentReaderTests {
         }
     }
 
-    @Test("YAML has lists, null, merge keys and an empty last document")
+    @Test("YAML lists, nulls, merge keys and an empty last document are supported")
     func yaml() throws {
         let text =
             "---\nbase: &b {x: 1, y: 2}\nmy:\n  <<: *b\n  y: 010\nl: [a, {b: ~}]\ne: []\n---\n"
@@ -64,7 +64,7 @@ struct DocumentReaderTests {
     }
 
     @Test(
-        "properties read as in Java",
+        "properties are parsed as in Java",
         arguments: [
             ("a b", "a=b"), ("a", "a="), (" a : = b ", "a== b "), (#"a\ b\=c=d"#, "a b=c=d"),
             ("a=\"b\" # c", "a=\"b\" # c"), ("! x\\\na=1", "a=1"), ("a=1\\\n  #2", "a=1#2"),
@@ -76,7 +76,7 @@ struct DocumentReaderTests {
     }
 
     @Test(
-        "dotenv values",
+        "dotenv values support quotes, comments and references",
         arguments: [
             ("export A = b c  # d", "b c"), ("A=b#c", "b#c"), ("A=#b", "#b"), ("A= # b", ""),
             (#"A='${H} \n \' # x' # y"#, #"${H} \n ' # x"#), (#"A="\"\n\\\$H\q""#, "\"\n\\$H\\q"),
@@ -97,7 +97,7 @@ struct DocumentReaderTests {
             (.json, "{\"a\": [1,\n]}", 2, "trailing comma"),
             (.yaml, "a:\n\u{a0}\u{a0}b: 1", 2, "no-break"),
             (.yaml, "a:\n  b:\u{a0}1\n  c: 2", 2, "no-break"),
-            (.json, "{\"a\": 1,\n\"a\": 2}", 2, "already"),
+            (.json, "{\"a\": 1,\n\"a\": 2}", 2, "duplicate property"),
             (.properties, "a=1\\\n C:\\users", 2, "hexadecimal"),
             (.properties, "\na=\\ud83d", 2, "surrogate"),
             (.env, "A=1\nB", 2, "NAME=value"), (.env, "A=1 \\\n  more text", 2, "NAME=value"),

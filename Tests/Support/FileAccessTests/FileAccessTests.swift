@@ -14,7 +14,9 @@ import Testing
         try FileManager.default.contentsOfDirectory(atPath: directory)
     }
 
-    @Test("the limit is exact", arguments: [1, 65_536, 200_000])
+    @Test(
+        "a read succeeds at the size limit and fails one byte above it",
+        arguments: [1, 65_536, 200_000])
     func limit(size: Int) throws {
         let content = (0..<size).map { UInt8($0 % 251) }
         try AtomicFile.write(content, to: path, isSynced: false)
@@ -68,7 +70,7 @@ import Testing
         return status.st_mode & S_IFMT
     }
 
-    @Test("a chain of links stays, and its target is created and then replaced")
+    @Test("a chain of symlinks is preserved, and its target is created and then replaced")
     func links() throws {
         try #require(mkdir(directory + "/shared", 0o700) == 0)
         try #require(symlink("shared/next", path) == 0)
@@ -87,7 +89,7 @@ import Testing
 
     @Test(
         "another user's link leads only to that user's files",
-        .enabled(if: geteuid() == 0, "changing an owner takes root"))
+        .enabled(if: geteuid() == 0, "changing an owner requires root"))
     func foreignLink() throws {
         let target = directory + "/target"
         try #require(symlink(target, path) == 0 && lchown(path, 65_534, 65_534) == 0)
@@ -106,7 +108,7 @@ import Testing
 
     @Test(
         "another user's link to a directory is not followed, however it is reached",
-        .enabled(if: geteuid() == 0, "changing an owner takes root"))
+        .enabled(if: geteuid() == 0, "changing an owner requires root"))
     func foreignDirectoryLink() throws {
         let (target, link) = (directory + "/private", directory + "/foreign")
         try #require(mkdir(target, 0o700) == 0 && symlink("private", link) == 0)
@@ -137,7 +139,7 @@ import Testing
         #expect(file.hasStreamed && kind(path) == S_IFIFO)
     }
 
-    @Test("the file behind a descriptor's name is appended to, not replaced")
+    @Test("a file named through /dev/fd is appended to, not replaced")
     func descriptor() throws {
         try AtomicFile.write([1], to: path, isSynced: false)
         let descriptor = open(path, O_RDWR)

@@ -3,7 +3,7 @@ import Testing
 
 @Suite("IP addresses") struct IPAddressTests {
     @Test(
-        "only a host's address may have a zone or leading zeros",
+        "only lenient parsing accepts a zone or leading zeros",
         arguments: [
             ("010.000.0.01", "10.0.0.1"), ("fe80::1%eth0.1", "fe80:0:0:0:0:0:0:1"),
             ("::ffff:010.0.0.1", "10.0.0.1"),
@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test(
-        "malformed addresses",
+        "malformed addresses are rejected",
         arguments: [
             "", "1..2.3", "1.2.3", "0x1.2.3.4", " 1.2.3.4", "1.2.3.4\0x", "[::1]", "1.2.3.4::",
             "1.2.3.4:80",
@@ -29,7 +29,7 @@ import Testing
         #expect(IPAddress("::ffff:1.2.3.4")?.bytes == [1, 2, 3, 4])
     }
 
-    @Test("a block compares exactly its prefix")
+    @Test("a CIDR block compares only its prefix bits")
     func prefixes() throws {
         let base = try #require(IPAddress("10.0.0.0"))
         let other = try #require(IPNetwork("10.0.16.0"))

@@ -2,13 +2,13 @@ import Foundation
 import RegularExpressions
 import Testing
 
-@Suite("Expressions find what Go's regexp finds")
+@Suite("Regular expressions")
 struct RegularExpressionTests {
-    /// What Go's own package found (`Reference/main.go`).
+    /// A result recorded from Go's regexp (`Reference/main.go`).
     struct Case: Decodable {
         var pattern: String
         var text: String
-        /// Begin and end of each group, -1 for none.
+        /// The start and end offset of each group; -1 if unset.
         var matches: [[Int]]
         var error: String?
     }
@@ -24,7 +24,7 @@ struct RegularExpressionTests {
         return try RegularExpression(Array(pattern.utf8), stepsLeft: &steps)
     }
 
-    @Test("the same places, or a refusal as well")
+    @Test("each pattern matches at the same offsets as in Go, or is rejected as it is there")
     func reference() {
         #expect(Self.cases.count > 150)
         for one in Self.cases {
@@ -45,7 +45,7 @@ struct RegularExpressionTests {
         }
     }
 
-    @Test("time grows with the text, whatever the expression")
+    @Test("matching time is linear in the input, even for pathological patterns")
     func steps() throws {
         for pattern in ["(a+)+$", "(a|aa)+$", "(a*)*c", "(.*)*x", "(a?){50}a{50}$"] {
             let expression = try expression(pattern)
@@ -60,7 +60,7 @@ struct RegularExpressionTests {
         }
     }
 
-    @Test("it stops when the steps are used up")
+    @Test("matching stops when the step budget is exhausted")
     func outOfSteps() throws {
         let expression = try expression("(a|b)*c")
         var steps = 100
@@ -71,18 +71,18 @@ struct RegularExpressionTests {
     }
 
     @Test(
-        "bounds have their own words",
+        "each limit has its own error message",
         arguments: [
             (String(repeating: "a", count: 30_000), "too large"),
             (String(repeating: "\\pL{1000}", count: 30), "too large"),
-            ("((a{100}){100}){100}", "count to 1000 at most"),
-            (String(repeating: "(a?)", count: 101), "100 groups at most"),
-            (String(repeating: "(", count: 101), "100 deep"),
+            ("((a{100}){100}){100}", "multiply to more than 1000"),
+            (String(repeating: "(a?)", count: 101), "more than 100 capture groups"),
+            (String(repeating: "(", count: 101), "100 levels deep"),
         ])
     func bounds(pattern: String, words: String) {
         do throws(RegexFault) {
             _ = try expression(pattern)
-            Issue.record("it was read")
+            Issue.record("the pattern was accepted")
         } catch {
             #expect(error.reason.contains(words), "\(error)")
         }

@@ -18,7 +18,7 @@ import Testing
         arguments: ["", "-", "5", "1d", "--1s", "1 s", "2562048h"])
     func rejected(text: String) { #expect(GoDuration.signedNanoseconds(text) == nil) }
 
-    @Test("days are whole and bounded")
+    @Test("a duration in days must be an integer within the limit")
     func days() {
         #expect(GoDuration.parse("2d", maxDays: 2) == .seconds(172_800))
         #expect(GoDuration.parse("1.5", maxDays: 2) == .milliseconds(1_500))

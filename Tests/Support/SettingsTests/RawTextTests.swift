@@ -1,19 +1,19 @@
 import Settings
 import Testing
 
-@Suite("Bytes that pass as text")
+@Suite("Lossless conversion between bytes and strings")
 struct RawTextTests {
-    @Test("UTF-8 is the text that it always was")
+    @Test("valid UTF-8 decodes to the ordinary string")
     func plain() {
         let text = "a/ä 💡\u{10fffd}"
         #expect(String(rawBytes: "a/ä 💡".utf8) == "a/ä 💡")
         #expect(String(rawBytes: text.utf8).rawBytes == Array(text.utf8))
     }
 
-    @Test("any bytes come back as they were")
+    @Test("arbitrary bytes survive a round trip")
     func anything() {
         var generator = SystemRandomNumberGenerator()
-        // Beginnings and continuations of characters, also of those that stand for bytes.
+        // Lead and continuation bytes, including those of the scalars that represent raw bytes.
         let pieces: [[UInt8]] = [
             [0x61], [0xe9], [0xc3, 0xa9], [0xf4], [0x8f], [0xbc], [0xf4, 0x8f, 0xbf, 0xbf], [0xff],
             [0xed, 0xa0, 0x80], [0xc0, 0x80], [0x0a],

@@ -1,7 +1,7 @@
 import Settings
 import Testing
 
-@Suite("Settings as people type them")
+@Suite("Parsing of settings")
 struct SettingsTests {
     @Test(
         "an address is a URL, a host with a port, or a host alone",
@@ -21,10 +21,10 @@ struct SettingsTests {
     }
 
     @Test(
-        "what is no address is refused with the reason",
+        "an invalid address is rejected with the reason",
         arguments: [
             ("unix:///run/s", "only TCP"), ("unixs:///run/s", "only TCP"),
-            ("n1=http://a:1", "no scheme"), ("a:70000", "the port"), ("a:x", "the port"),
+            ("n1=http://a:1", "the scheme"), ("a:70000", "the port"), ("a:x", "the port"),
             ("a:", "the port"), ("a:1;b:2", "brackets"), ("::1", "brackets"), ("[::1]x", "bracket"),
             (":2379", "the host"), ("http://", "the host"), ("", "the host"), ("a/b:1", "a path"),
             ("a:1 b:2", "commas"),
@@ -34,7 +34,7 @@ struct SettingsTests {
         #expect(failure?.reason.contains(reason) == true, "\(failure?.reason ?? "")")
     }
 
-    @Test("a list forgives spaces, quotes around all or each, and a comma too many")
+    @Test("a list tolerates spaces, quotes and extra commas")
     func list() {
         #expect(SettingText.list("\"a:1, b:2\",") == ["a:1", "b:2"])
         #expect(SettingText.list(" 'a:1' ,\n'b:2' ,, ") == ["a:1", "b:2"])
@@ -42,7 +42,7 @@ struct SettingsTests {
     }
 
     @Test(
-        "lengths of time are read as Go writes them; a bare number is seconds",
+        "durations are parsed in Go's syntax, and a bare number means seconds",
         arguments: [
             ("500ms", 500), ("2s", 2_000), ("1m30s", 90_000), ("1.5s", 1_500), ("3", 3_000),
             ("2h", 7_200_000),
@@ -51,7 +51,7 @@ struct SettingsTests {
         #expect(GoDuration.parse(text) == .milliseconds(milliseconds))
     }
 
-    @Test("other texts are no length of time", arguments: ["", "s", "1x", "-1s", "1s2", "1..2s"])
+    @Test("invalid durations are rejected", arguments: ["", "s", "1x", "-1s", "1s2", "1..2s"])
     func noDuration(text: String) {
         #expect(GoDuration.parse(text) == nil)
     }

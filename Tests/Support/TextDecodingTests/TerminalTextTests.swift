@@ -1,10 +1,10 @@
 import Testing
 import TextDecoding
 
-@Suite("Text for a terminal")
+@Suite("Escaping for terminals")
 struct TerminalTextTests {
     @Test(
-        "control characters are spelled out, once",
+        "control characters are escaped, and escaping is idempotent",
         arguments: [
             ("größe \\ 日本", "größe \\ 日本"), ("a\r\n\tb", #"a\r\n\tb"#),
             ("\u{1b}[2J\0\u{7f}", #"\x1b[2J\x00\x7f"#),

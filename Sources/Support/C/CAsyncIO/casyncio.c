@@ -1,4 +1,4 @@
-// Linux's asynchronous writes (`man 2 io_submit`), which Swift can't reach: variadic system calls.
+// Linux asynchronous I/O (`man 2 io_submit`). Swift cannot call the variadic `syscall` function.
 
 #define _GNU_SOURCE
 #include "casyncio.h"

@@ -1,7 +1,8 @@
-// The one thing that Swift can't say: the CRC-32C instruction of x86-64 (SSE 4.2). It takes three
-// cycles for eight bytes, the tables in DurableLog/CRC32C.swift about fifteen. Each waits for the one
-// before; so longer inputs are summed up as three rows side by side, which takes one cycle. A sum is
-// linear: that of a row is shifted by the length of the row behind it and added.
+// CRC-32C with the SSE 4.2 instruction of x86-64, which Swift cannot emit. It takes three cycles
+// for eight bytes, and the tables in DurableLog/CRC32C.swift about fifteen. Each instruction
+// depends on the previous result, so longer inputs are processed as three interleaved rows, which
+// takes one cycle. A CRC is linear, so the rows are combined by shifting each row's CRC over the
+// next row.
 
 #include "ccrc32c.h"
 
@@ -11,10 +12,10 @@
 #include <nmmintrin.h>
 #include <string.h>
 
-// Bytes of a row.
+// The length of a row in bytes.
 enum { row = 512 };
 
-// What each byte of a sum becomes behind a row of zeroes.
+// For each byte of a CRC, its contribution after a row of zeros.
 static uint32_t shifted[4][256];
 
 __attribute__((target("sse4.2")))

@@ -1,3 +1,3 @@
-// What Swift's Glibc module leaves out.
+// Headers that Swift's Glibc module omits.
 #include <sys/epoll.h>
 #include <sys/eventfd.h>

@@ -1,5 +1,5 @@
-// The parts of process control that need a signal handler or code between fork and exec. Swift can
-// have neither: its runtime may take locks or memory anywhere.
+// Process control that needs a signal handler or code between fork and exec. Swift can provide
+// neither, because its runtime may take locks or allocate at any point.
 
 #define _GNU_SOURCE
 #include "cguard.h"
@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-// --- Catching ------------------------------------------------------------------------------------
+// MARK: - Signal handling
 
 static int caught_descriptor = -1;
 
@@ -29,7 +29,7 @@ static void note_signal(int number, siginfo_t *info, void *context) {
     clock_gettime(CLOCK_MONOTONIC, &now);
     struct martlet_signal note = {number, info->si_code == SI_KERNEL,
                                   now.tv_sec * INT64_C(1000000000) + now.tv_nsec};
-    // The pipe is full only if thousands wait; one more of them says nothing new.
+    // The pipe is full only if thousands of signals are pending, so this one can be dropped.
     ssize_t written = write(caught_descriptor, &note, sizeof note);
     (void)written;
     errno = saved;
@@ -56,7 +56,7 @@ int martlet_outlives_terminal(int number) {
            present.sa_handler == SIG_IGN;
 }
 
-// --- Guarding ------------------------------------------------------------------------------------
+// MARK: - The guard process
 
 static const int passed_on[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2};
 enum { passed_on_count = sizeof passed_on / sizeof passed_on[0] };
@@ -68,7 +68,7 @@ static void close_others(int first, int second) {
     syscall(SYS_close_range, (unsigned)high + 1, ~0u, 0u);
 }
 
-/// Sends a signal to all children: after the command's end those are what it left behind.
+/// Sends a signal to all children. After the command has exited, those are its orphans.
 static void signal_children(int number) {
     char path[64], text[4096];
     snprintf(path, sizeof path, "/proc/self/task/%d/children", (int)getpid());
@@ -85,7 +85,7 @@ static void signal_children(int number) {
     }
 }
 
-/// Starts the command; only calls that are safe between fork and exec.
+/// Starts the command, using only functions that are safe between fork and exec.
 static pid_t start_command(char *const command[], char *const environment[], const int *defaults,
                            int default_count, int *failure) {
     volatile int error = 0;
@@ -120,7 +120,7 @@ struct guard {
     pid_t command;
     int signals;
     int owner_life;
-    /// The signal that what the command leaves behind gets, too; 0 as long as nobody wants the end.
+    /// The signal to send to the command's orphans; 0 until termination is requested.
     int ending;
     int code;
     int is_command_running;
@@ -141,11 +141,11 @@ static void take_signal(struct guard *guard) {
     if (number == SIGCHLD) return;
     int is_ending = number != SIGUSR1 && number != SIGUSR2;
     if (is_ending) guard->ending = number;
-    // What the terminal sends has reached the command already.
+    // A signal from the terminal has already reached the command.
     if (info.ssi_code != SI_KERNEL && (pid_t)info.ssi_pid == guard->owner) pass_on(guard, number);
 }
 
-/// Takes note of children that have ended. Returns 0 when there are none left.
+/// Reaps the children that have exited. Returns 0 when no child is left.
 static int reap(struct guard *guard) {
     int status;
     pid_t child;
@@ -154,7 +154,7 @@ static int reap(struct guard *guard) {
         guard->is_command_running = 0;
         guard->code = exit_code(status);
         if (WIFSIGNALED(status)) guard->ending = WTERMSIG(status);
-        // SIGKILL can't be meant for those that it didn't reach.
+        // A SIGKILL was aimed only at the command, so its orphans get SIGTERM.
         if (guard->ending == SIGKILL) guard->ending = SIGTERM;
         if (guard->ending) signal_children(guard->ending);
     }
@@ -167,7 +167,7 @@ static void guard_until_end(struct guard *guard) {
         if (poll(waiting, 2, -1) < 0) continue;
         if (waiting[0].revents) take_signal(guard);
         if (waiting[1].revents) {
-            // Nobody writes there: the owner is gone.
+            // Nothing is ever written to this pipe, so an event means that the owner has exited.
             guard->owner_life = -1;
             guard->ending = SIGTERM;
             pass_on(guard, SIGTERM);
@@ -184,7 +184,7 @@ static void run_guard(struct guard *guard, int started, char *const command[],
     sigemptyset(&wanted);
     sigaddset(&wanted, SIGCHLD);
     for (int index = 0; index < passed_on_count; index++) sigaddset(&wanted, passed_on[index]);
-    // An ignored signal never gets to a descriptor, and the owner's handlers aren't ours.
+    // An ignored signal never reaches a signalfd, and the owner's handlers must not run here.
     struct sigaction usual = {0};
     usual.sa_handler = SIG_DFL;
     for (int number = 1; number < NSIG; number++) {

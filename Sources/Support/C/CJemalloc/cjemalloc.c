@@ -5,8 +5,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-/* Read by jemalloc when the process starts. One arena for all threads: with one for each, a member
-   with 1 M keys took 558 MB after a restart instead of 486. */
+// jemalloc reads this at startup. All threads share one arena: with one per thread, a member with 1
+// M keys used 558 MB after a restart instead of 486.
 const char *malloc_conf = "narenas:1";
 
 static uint64_t allocated_by_this_thread(void) {
@@ -20,7 +20,7 @@ const char *martlet_jemalloc_version(void) {
     const char *version = NULL;
     size_t length = sizeof version;
     uint64_t before = allocated_by_this_thread();
-    /* Volatile: a compiler may leave out an allocation that nobody looks at. */
+    // Volatile, because a compiler may optimize away an unused allocation.
     void *volatile piece = malloc(64);
     int counted = allocated_by_this_thread() > before;
     free(piece);

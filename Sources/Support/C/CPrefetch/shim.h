@@ -1,4 +1,4 @@
-// The processor's instruction that asks for memory ahead of its use, which Swift can't say.
+// The processor's prefetch instruction, which Swift cannot emit.
 #include <stddef.h>
 
 static inline void martlet_prefetch(const void *start, size_t count) {

@@ -1,5 +1,5 @@
-// Searches the texts of case files with Go's own regexp, and writes what it found into the same
-// files. The tests compare RegularExpression with it, and don't need Go themselves.
+// Matches the inputs of the case files with Go's regexp, and records the results in the same files.
+// The tests compare RegularExpression with those results, and do not need Go.
 //
 //	go run Reference/main.go Cases/*.json
 package main
@@ -11,7 +11,7 @@ import (
 	"regexp"
 )
 
-// Case is an expression and a text, with the places of all matches and their groups.
+// Case is a pattern and an input, with the offsets of all matches and their groups.
 type Case struct {
 	Pattern string  `json:"pattern"`
 	Text    string  `json:"text"`

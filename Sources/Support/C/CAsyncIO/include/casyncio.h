@@ -5,21 +5,20 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/// The flag of `open` for writes past the system's cache, which Glibc hides from Swift.
+/// `O_DIRECT`, which bypasses the page cache. Glibc hides it from Swift.
 extern const int martlet_open_directly;
 
-/// Makes room for one write at a time, and the descriptor that becomes readable when it has
-/// completed. Returns 0 or an errno value.
+/// Creates an AIO context for one write at a time, and an eventfd that becomes readable when the
+/// write has completed. Returns 0 or an errno value.
 int martlet_asyncio_open(unsigned long *context, int *signal);
 
-/// Begins a write that completes when its bytes are on the platters. Returns 0 or an errno value;
-/// EAGAIN if it could only be begun by waiting for something. The bytes must stay as they are until
-/// it has completed.
+/// Submits a write that completes when its bytes are durable. Returns 0 or an errno value, which is
+/// EAGAIN if submitting would block. The bytes must not change until the write has completed.
 int martlet_asyncio_begin(unsigned long context, int file, const void *bytes, size_t count,
                           off_t offset, int signal);
 
-/// What became of the write: 1 and the bytes written or a negative errno value, 0 if it hasn't
-/// completed.
+/// Polls for completion. Returns 0 if the write is still in progress. Otherwise returns 1 and sets
+/// `result` to the number of bytes written or a negative errno value.
 int martlet_asyncio_take(unsigned long context, int64_t *result);
 
 #endif

@@ -5,11 +5,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// Gets ready, by one thread before all else; false if this processor has no instruction for CRC-32C.
+/// Initializes the tables; call it once, before any other thread uses them. Returns false if this
+/// processor has no CRC-32C instruction.
 bool martlet_crc32c_prepare(void);
 
-/// Extends a checksum (0 for none) over `count` bytes with that instruction.
-/// Only to be called after `martlet_crc32c_prepare` said true.
+/// Extends a checksum (initially 0) over `count` bytes. Requires that `martlet_crc32c_prepare` has
+/// returned true.
 uint32_t martlet_crc32c_extend(uint32_t checksum, const void *bytes, size_t count);
 
 #endif

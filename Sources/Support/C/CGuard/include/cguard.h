@@ -7,29 +7,29 @@
 /// A signal that reached this process.
 struct martlet_signal {
     int32_t number;
-    /// 1 if the terminal sent it, which sends to every process in the foreground.
+    /// 1 if the terminal sent it, in which case every foreground process received it.
     int32_t is_from_terminal;
-    /// When, on the monotonic clock.
+    /// The arrival time on the monotonic clock.
     int64_t nanoseconds;
 };
 
-/// Catches signals from now on. Returns a descriptor from which `struct martlet_signal` can be
-/// read, or a negative errno value. To be called once.
+/// Installs handlers for these signals. Returns a descriptor from which `struct martlet_signal` can
+/// be read, or a negative errno value. Call it only once.
 int martlet_catch_signals(const int *numbers, int count);
 
-/// True for SIGHUP if this process was started by `nohup` or the like: then nobody takes it over.
+/// True for SIGHUP if it is ignored, as under `nohup`. No handler is installed for it then.
 int martlet_outlives_terminal(int number);
 
-/// Starts a command, looked up in PATH, under a small process of its own, the guard. Whatever
-/// happens to this process, the command hears of it:
+/// Starts a command, looked up in PATH, under a small supervisor process, the guard. The command is
+/// signalled however this process ends:
 ///
-/// - Signals sent to the guard go on to the command.
-/// - When this process is gone, the command gets SIGTERM; when the guard is, too.
-/// - When a signal has ended the command, what it had started gets that signal and is waited for.
+/// - The guard forwards signals to the command.
+/// - If this process or the guard exits, the command gets SIGTERM.
+/// - If a signal terminates the command, the guard sends it to the orphans and waits for them.
 ///
-/// The guard then ends with the command's code, or 128 + signal. `defaults` are signals that the
-/// command must not find ignored. Returns the guard's process id, or a negative errno value if the
-/// command can't be started.
+/// The guard then exits with the command's exit code, or 128 + signal. `defaults` are the signals
+/// that are reset to their default action for the command. Returns the guard's process ID, or a
+/// negative errno value if the command cannot be started.
 pid_t martlet_start_guarded(char *const command[], char *const environment[],
                             const int *defaults, int default_count);
 

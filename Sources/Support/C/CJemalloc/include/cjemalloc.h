@@ -1,7 +1,7 @@
 #ifndef MARTLET_CJEMALLOC_H
 #define MARTLET_CJEMALLOC_H
 
-/// jemalloc's version if it answers this process's `malloc`, or null if another allocator does.
+/// jemalloc's version if it provides this process's `malloc`, or null if another allocator does.
 const char *martlet_jemalloc_version(void);
 
 #endif
