@@ -70,7 +70,8 @@ struct ConsulOptions: ParsableArguments {
         }
         guard keyPrefixes.count <= Self.maxPrefixes else {
             throw .usage(
-                "--consul-kv-prefix can be given \(Self.maxPrefixes) times; use shorter prefixes")
+                "--consul-kv-prefix can be given at most \(Self.maxPrefixes) times; use shorter prefixes"
+            )
         }
         guard !keyPrefixes.contains("") else {
             throw .usage(

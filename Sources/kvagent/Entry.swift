@@ -1,4 +1,5 @@
-// kvagent: one on each machine that runs services. What it does is in `AgentCore`; here are its flags.
+// kvagent runs on each node that hosts services. This module has its command line; the logic is in
+// `AgentCore`.
 
 import ArgumentParser
 import ClientCommand
@@ -42,7 +43,7 @@ enum Entry {
     }
 }
 
-/// The program's commands.
+/// The root command.
 struct KVAgentCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvagent",

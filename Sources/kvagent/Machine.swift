@@ -3,7 +3,7 @@ import KVClient
 import NIOCore
 import NIOPosix
 
-/// What this machine calls itself.
+/// This machine's host name.
 enum HostName {
     static var current: String {
         var name = [CChar](repeating: 0, count: 256)
@@ -13,9 +13,10 @@ enum HostName {
     }
 }
 
-/// The address under which other machines reach this one.
+/// Determines the default advertised address.
 enum OwnAddress {
-    /// The address that leads to the store; if the store is here, that of the first interface to the outside.
+    /// The local address that routes to the store. If the store is on this machine, it is the first
+    /// address that is neither loopback nor link-local.
     static func find(toward endpoints: [Endpoint]) -> String {
         for endpoint in endpoints {
             guard let address = address(toward: endpoint), !isLocal(address) else { continue }
@@ -32,7 +33,7 @@ enum OwnAddress {
         address.hasPrefix("127.") || address == "::1" || address.hasPrefix("fe80:")
     }
 
-    /// A datagram socket that is connected sends nothing, but has chosen its way.
+    /// Connecting a datagram socket sends nothing, but selects the route and the source address.
     private static func address(toward endpoint: Endpoint) -> String? {
         guard
             let target = try? SocketAddress.makeAddressResolvingHost(
@@ -61,10 +62,10 @@ enum OwnAddress {
     }
 }
 
-/// Where the agent remembers things, unless it is told otherwise.
+/// The default of `--state`.
 enum StateFolder {
     static var usual: String {
-        // systemd names the one that it made.
+        // systemd sets this to the directory that it created for the unit.
         if let folder = variable("STATE_DIRECTORY") { return folder }
         if geteuid() == 0 { return "/var/lib/kvagent" }
         if let folder = variable("XDG_STATE_HOME") { return folder + "/kvagent" }

@@ -4,7 +4,7 @@ import ClientCommand
 import FoundationEssentials
 import LineDiff
 
-/// For scripts: the files alone, once.
+/// The flags for one-shot rendering.
 struct OnceOptions: ParsableArguments {
     @Flag(help: "Render all templates, run their commands and exit.")
     var once = false
@@ -15,7 +15,7 @@ struct OnceOptions: ParsableArguments {
     @Option(help: "How long --once and --dry-run wait for missing data.")
     var wait = DurationText(.seconds(30))
 
-    /// Whether nothing else is to be done.
+    /// Runs `--once` or `--dry-run` if either is set, and returns whether it did.
     ///
     /// - Parameter directory: the value of `--config`.
     func run(_ agent: Agent, directory: String) async throws -> Bool {

@@ -3,7 +3,7 @@ import ClientCommand
 import AgentCore
 import KVDiscovery
 
-/// Tries a template by hand.
+/// `kvagent render`.
 struct RenderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "render", abstract: "Render a template to stdout without changing any file.")

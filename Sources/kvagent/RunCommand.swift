@@ -11,7 +11,7 @@ import NIOPosix
 import ServiceProcess
 import Settings
 
-/// Works until it is told to end.
+/// `kvagent run`, the default subcommand.
 struct RunCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Run the agent until SIGTERM.")
@@ -129,7 +129,7 @@ struct RunCommand: AsyncParsableCommand {
         let signals = SignalWatch(signals: [SIGTERM, SIGINT]) { _ in working.cancel() }
         defer { signals.cancel() }
         log.notice(
-            "the agent works",
+            "agent started",
             metadata: [
                 "node": "\(settings.machine.node)", "address": "\(settings.machine.address)",
             ])
@@ -162,10 +162,11 @@ struct RunCommand: AsyncParsableCommand {
     private func settings(_ client: KVClient) throws -> AgentSettings {
         let node = node ?? HostName.current
         if let fault = InstanceKeys.fault(inName: node) {
-            throw CommandFailure.usage("\"\(node)\" can't name a machine: \(fault); use --node")
+            throw CommandFailure.usage(
+                "invalid node name \"\(node)\": \(fault); set another with --node")
         }
         guard ttl.duration >= .seconds(1) else {
-            throw CommandFailure.usage("--ttl is at least 1s")
+            throw CommandFailure.usage("--ttl must be at least 1s")
         }
         guard datacenter.wholeMatch(of: /[A-Za-z0-9_-]{1,63}/) != nil else {
             throw CommandFailure.usage(

@@ -3,7 +3,7 @@ import AsyncHTTPClient
 import ClientCommand
 import NIOCore
 
-/// Asks the agent of this machine how it is.
+/// `kvagent status`, which queries the local agent over HTTP.
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
@@ -28,10 +28,10 @@ struct StatusCommand: AsyncParsableCommand {
             bytes = Array(try await response.body.collect(upTo: Self.maxBytes).readableBytesView)
         } catch {
             throw CommandFailure(
-                "no agent answers at \(http): \(error); start it, or say --http HOST:PORT")
+                "cannot reach an agent at \(http): \(error); start it, or pass --http HOST:PORT")
         }
         let text = String(decoding: bytes, as: UTF8.self)
-        // A released agent escapes only part of its text.
+        // Agents of earlier releases escape only part of their output.
         let lines: [String] = json ? [text] : TerminalLines.split(text).map(TerminalLines.escaped)
         print(lines.joined(separator: "\n"), terminator: "")
     }

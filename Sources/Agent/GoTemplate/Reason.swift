@@ -5,7 +5,7 @@
 public struct Reason: Sendable, Equatable, ExpressibleByStringInterpolation,
     StringInterpolationProtocol
 {
-    /// What replaces redacted data.
+    /// The text that replaces redacted data.
     public static let placeholder = "<redacted>"
 
     private(set) var full: String

@@ -1,7 +1,7 @@
 @testable import AgentCore
 
 extension FileNode {
-    /// As JSON would have it, with lines and the marks around names left out.
+    /// A compact JSON-like form, without line numbers or quotes around names.
     var brief: String {
         switch value {
         case .empty: "null"

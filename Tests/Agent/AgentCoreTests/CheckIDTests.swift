@@ -5,7 +5,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("TTL check ids") struct CheckIDTests {
+@Suite("TTL check IDs") struct CheckIDTests {
     private let services = ServiceFile(
         Array(
             """
@@ -18,7 +18,7 @@ import Testing
     ).content.items
 
     @Test(
-        "a report reaches the one check that Consul's id, or an unambiguous legacy id, names",
+        "an update reaches the check with that Consul ID or unambiguous legacy ID",
         arguments: [
             ("service:a", [0]), ("service:b:1", [1]), ("service:b:2", [2]), ("service:c1:1", [3]),
             ("own", [4]), ("disk", [5]), ("service:n1:2", [2]), ("service:c1", [3]),

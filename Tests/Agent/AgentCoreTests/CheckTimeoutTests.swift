@@ -4,7 +4,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Check results arrive in time") struct CheckTimeoutTests {
+@Suite("Health check timeouts") struct CheckTimeoutTests {
     /// Sends a fixed response and keeps the connection open.
     private final class Stalling: ChannelInboundHandler, Sendable {
         typealias InboundIn = ByteBuffer

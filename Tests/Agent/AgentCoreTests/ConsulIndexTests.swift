@@ -31,7 +31,7 @@ struct CatalogIndexTests {
         _ = index.note(changed, from: old, to: known)
     }
 
-    @Test("an index moves with its own topic only")
+    @Test("an index advances only when its own topic changes")
     mutating func topics() {
         step { $0.take(.state([pair("/services/Web/1", at: 2)], revision: 5)) }
         step { $0.take(change(pair("/services/db/1", "10.0.0.2:80", at: 6))) }
@@ -44,14 +44,15 @@ struct CatalogIndexTests {
         step { $0.take(change(pair("/services/Web/1", at: 8), isDelete: true)) }
         #expect(index[.service("web")] == 8 && index[.registrations] == 8)
 
-        // After a compaction, what is missing from the new state is gone.
+        // After a compaction, instances that are missing from the new state are removed.
         step { $0.take(.state([], revision: 20)) }
         #expect(known.isComplete && known.all.isEmpty)
         #expect(index[.service("db")] == 20 && index[.service("web")] == 8)
     }
 
     @Test(
-        "instances outlast a restore until they had time to return", arguments: [3, 2_000_000_000])
+        "known instances are retained after a restore until the recovery ends",
+        arguments: [3, 2_000_000_000])
     mutating func restore(revision: Int64) {
         let pairs = [pair("/services/web/1", at: 2), pair("/services/db/1", at: 3)]
         step { $0.take(.state(pairs, revision: 50)) }
@@ -85,7 +86,7 @@ struct ConsulKeyTests {
         #expect(index.changed(Array("a/3".utf8), at: 7).contains(tree))
         #expect(!index.changed(Array("b/3".utf8), at: 9).contains(tree))
         #expect(index.index(of: snapshot(2, at: 9), tree) == 8)
-        // A key came and went; a client of another agent may have seen it.
+        // A key was created and deleted; a client of another agent may have seen it.
         _ = index.changed(Array("a/x".utf8), at: 11)
         #expect(index.index(of: snapshot(2, at: 12), tree) == 11)
     }

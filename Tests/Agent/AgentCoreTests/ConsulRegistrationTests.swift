@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Registrations and filters of the Consul API")
 struct ConsulRegistrationTests {
-    @Test("a registered service that stays critical is removed for good, and a file's is not")
+    @Test("a service that stays critical is permanently deregistered, unless a file defines it")
     func removal() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("\(UUID())")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
@@ -69,7 +69,7 @@ struct ConsulRegistrationTests {
     }
 
     @Test(
-        "what a filter cannot express is refused",
+        "an invalid or unsupported filter is rejected",
         arguments: [
             "A matches b", "A = b", "A ==", #"A == "b"#, "A == `b", "(A == b", "A == b c",
             "A[b == c",

@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test(
-        "a parent of existing names exists",
+        "a parent of existing names gets NOERROR without records",
         arguments: [
             "service", "node", "addr", "eu", "dc", "eu.dc", "service.eu", "node.eu.dc", "_tcp",
             "_tcp.service", "b.web.service", "y._tcp.service", "rack.node", "row.node",
@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test(
-        "other names do not exist",
+        "an unknown name gets NXDOMAIN",
         arguments: [
             "x", "none.service", "a.web.service", "_v9.service", "z._tcp.service", "n9.node",
             "web.service.dc1", "web.service.dc1.dc", "zz.addr", "+1000002.addr", "_none._tcp",
@@ -179,7 +179,7 @@ import Testing
         ])
     }
 
-    @Test("while the state is incomplete, nothing is denied")
+    @Test("a missing record gets SERVFAIL while the state is incomplete")
     func incomplete() throws {
         try check(
             [

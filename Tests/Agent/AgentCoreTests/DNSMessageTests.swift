@@ -36,7 +36,7 @@ import Testing
         #expect(Array(message[query.count...]) == server + target + pointer + address)
     }
 
-    @Test("only missing answers mark a message as truncated")
+    @Test("only omitted answer records mark a message as truncated")
     func truncation() throws {
         let query: [UInt8] = DNSQuery.message("web.service.consul", .srv, bytes: 8_192)
         #expect(counts(try response(query, instances: 40, maxBytes: 2_400)) == [0, 40, 0, 41])
@@ -44,7 +44,7 @@ import Testing
         #expect(counts(try response(query, instances: 40, maxBytes: 1_232)) == [1, 29, 0, 1])
     }
 
-    @Test("a long text is split into strings, and one beyond any message is omitted")
+    @Test("a long TXT value is split into strings, and one that fits no message is omitted")
     func longText() throws {
         let query: [UInt8] = DNSQuery.message("note.test", .txt)
         let message: [UInt8] = try response(query, text: String(repeating: "x", count: 300))
@@ -73,7 +73,7 @@ import Testing
         #expect(try DNSQuestion(query).answerBytes == 4_096)
     }
 
-    @Test("another class is refused without authority, and a refusal repeats the opcode")
+    @Test("a query for another class gets REFUSED, and an error response repeats the opcode")
     func refusals() throws {
         var query: [UInt8] = DNSQuery.message("web.service.consul", .a)
         query[query.count - 1] = 3

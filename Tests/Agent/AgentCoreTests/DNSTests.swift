@@ -3,7 +3,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Questions and answers of DNS") struct DNSTests {
+@Suite("DNS queries and responses") struct DNSTests {
     private func directory(count: Int = 2) -> ServiceDirectory {
         let instances = (0..<count).map { number in
             var instance = ServiceInstance(
@@ -33,7 +33,7 @@ import Testing
         }.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    @Test("a service has the addresses of those that aren't critical")
+    @Test("a service name resolves to the addresses of its non-critical instances")
     func service() throws {
         #expect(addresses(try ask("WEB.Service.Consul", .a)) == [[10, 0, 0, 0], [10, 0, 0, 1]])
         #expect(addresses(try ask("web.service.dc1.consul", .a)).count == 2)
@@ -43,7 +43,7 @@ import Testing
         #expect(addresses(try ask("0a000102.addr.consul", .a)) == [[10, 0, 1, 2]])
     }
 
-    @Test("there is a difference between no such name and no such record")
+    @Test("an unknown name gets NXDOMAIN, and a missing record type gets NOERROR")
     func nothing() throws {
         #expect(try ask("db.service.consul", .a).code == .noSuchName)
         #expect(try ask("v9.web.service.consul", .a).code == .noSuchName)
@@ -52,7 +52,7 @@ import Testing
         #expect(try ask("example.com", .a).code == .refused)
     }
 
-    @Test("servers come with their ports, weights and addresses; names may have dots")
+    @Test("SRV records have ports, weights and addresses, also for a service name with dots")
     func servers() throws {
         let answer = try ask("_a.b._tcp.service.consul", .srv)
         let target = ["00000000000000000000000000000001", "addr", "consul"]
@@ -93,7 +93,7 @@ import Testing
         #expect(try ask("www.example.com", .a) == nil)
     }
 
-    @Test("an answer that doesn't fit says so, and holds what fits")
+    @Test("an oversized response is marked truncated and has the records that fit")
     func truncation() throws {
         func reply(_ bytes: UInt16?, _ limit: Int) throws -> [UInt8] {
             let question = try DNSQuestion(DNSQuery.message("web.service.consul", .a, bytes: bytes))
@@ -110,7 +110,7 @@ import Testing
         #expect(whole[2] & 2 == 0 && Int(whole[6]) << 8 | Int(whole[7]) == 500)
     }
 
-    @Test("what is no question gets an answer that says so, or none")
+    @Test("a message that is not a valid query is rejected with the matching error")
     func faults() {
         #expect(throws: DNSQuestion.Fault.noQuestion) { try DNSQuestion([1, 2, 3]) }
         var answer = DNSQuery.message("a", .a)

@@ -46,7 +46,7 @@ import Testing
         #expect(await read("typo", isExplicit: false).faults.isEmpty)
     }
 
-    @Test("whatever is not read is reported, except for templates and their output")
+    @Test("skipped files are reported, except for templates and their output")
     func skipped() async throws {
         try write([
             "t/a.yaml": "template: {source: in.json, destination: out.conf}", "t/in.json": "{{",
@@ -74,7 +74,7 @@ import Testing
         #expect(content.items.map(\.longestWait) == [.seconds(8), .zero, .zero])
     }
 
-    @Test("the cache is private and keeps any bytes")
+    @Test("the definition cache is private and stores arbitrary bytes")
     func cache() throws {
         try write(["other": ""])
         let contents: [String: [UInt8]] = ["/agents/a b": [0, 10, 255], "empty": []]

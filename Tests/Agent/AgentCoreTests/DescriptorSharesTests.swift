@@ -4,7 +4,7 @@ import Testing
 
 @Suite("The division of the agent's open files") struct DescriptorSharesTests {
     @Test(
-        "clients get what the agent's own work and its checks leave",
+        "clients get the descriptors that are not reserved for the agent and its checks",
         arguments: [
             (1_024, 0, 748), (1_024, 100, 648), (128, 0, 60), (64, 0, 0), (1_024, 5_000, 0),
         ])

@@ -4,7 +4,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Bytes from anywhere") struct FuzzTests {
+@Suite("Fuzzing of the agent's parsers") struct FuzzTests {
     private static let samples = [
         #"{"service":{"name":"web","port":80,"check":{"http":"http://a/","interval":"10s"}}}"#,
         "service:\n  name: web\n  tags: [a, b]\n  checks:\n  - {tcp: 'a:1'}\n",
@@ -14,7 +14,7 @@ import Testing
         "10.0.0.1:80", "\u{0}\u{7}\u{1}\u{0}\u{0}\u{1}\u{0}\u{0}\u{0}\u{0}\u{0}\u{1}\u{3}web\u{0}",
     ]
 
-    /// A sample with a few bytes that are gone, doubled or others.
+    /// A sample with a few bytes deleted, duplicated or changed.
     private func mutated(_ random: inout Seeded) -> [UInt8] {
         var bytes = Array(Self.samples.randomElement(using: &random)?.utf8 ?? "".utf8)
         for _ in 0..<Int.random(in: 0...6, using: &random) where !bytes.isEmpty {
@@ -29,7 +29,7 @@ import Testing
         return bytes
     }
 
-    @Test("every reader takes it or says what is wrong")
+    @Test("every parser accepts mutated input or reports an error")
     func readers() throws {
         var random = Seeded(seed: 30)
         let place = try #require(InstanceKeys().place(of: "/services/web/a"))

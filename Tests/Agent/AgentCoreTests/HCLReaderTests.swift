@@ -2,9 +2,9 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("HCL as consul-template and Consul have it") struct HCLReaderTests {
+@Suite("The HCL parser") struct HCLReaderTests {
     @Test(
-        "what it says",
+        "attributes, blocks, lists and heredocs are parsed",
         arguments: [
             ("", "{}"), ("# a\n// b\n/* c\n */", "{}"),
             ("a = 0644 b=true", #"{a:"0644",b:"true"}"#),
@@ -21,13 +21,14 @@ import Testing
     }
 
     @Test(
-        "mistakes have their line",
+        "a syntax error reports its line and cause",
         arguments: [
-            ("a = 1\nb = x", 2, "quotation marks"), ("a = 1\n\"b", 2, "no end"),
+            ("a = 1\nb = x", 2, "put strings in quotes"), ("a = 1\n\"b", 2, "unterminated string"),
             ("\na {\nb = 1\n", 2, "block that begins here"), ("a = 1\nb", 2, "= or {"),
-            ("a = [1 2]", 1, "comma"), ("a = \"\\q\"", 1, "no \\q"),
-            ("a = 1\n}", 2, "ends nothing"),
-            ("= 1", 1, "name"), ("\na = <<EOF\nb\n", 2, "put EOF"), ("a = <<\n", 1, "<<EOF"),
+            ("a = [1 2]", 1, "comma"), ("a = \"\\q\"", 1, "unknown escape sequence \\q"),
+            ("a = 1\n}", 2, "unmatched }"),
+            ("= 1", 1, "name"), ("\na = <<EOF\nb\n", 2, "end it with EOF"),
+            ("a = <<\n", 1, "<<EOF"),
             ("\n/* a", 2, "comment"), (String(repeating: "a {", count: 100), 1, "too deep"),
             ("a" + String(repeating: "\"b\"", count: 100), 1, "too deep"),
             ("a = " + String(repeating: "[", count: 100), 1, "too deep"),
@@ -39,7 +40,7 @@ import Testing
             "\(hcl): \(String(describing: fault))")
     }
 
-    @Test("settings of consul-template")
+    @Test("a consul-template configuration is parsed")
     func templates() throws {
         let hcl = """
             consul {
@@ -75,7 +76,7 @@ import Testing
         #expect(content.items[1].destination == "/etc/ct/a.txt")
     }
 
-    @Test("services of Consul's agent")
+    @Test("a Consul service definition is parsed")
     func services() throws {
         let hcl = """
             service {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("From results to states") struct HealthTests {
+@Suite("Health check state transitions") struct HealthTests {
     private let start = ContinuousClock.now
 
     private func check(_ change: (inout CheckDefinition) -> Void = { _ in }) -> CheckDefinition {
@@ -27,10 +27,10 @@ import Testing
             })
     }
 
-    @Test("every result counts at once unless the check says otherwise")
+    @Test("by default, every result takes effect immediately")
     func atOnce() { #expect(states("pcwpc", check()) == "pcwpc") }
 
-    @Test("a change takes as many results in a row as the check says; the first one counts at once")
+    @Test("a status change needs the configured consecutive results, except for the first result")
     func inARow() {
         let patient = check {
             $0.rows.successes = 2
@@ -42,7 +42,7 @@ import Testing
         #expect(states("pccpccc", patient) == "ppwwwwc")
     }
 
-    @Test("a command that never ended doesn't get three tries")
+    @Test("a script timeout bypasses the failure threshold")
     func timeout() {
         var health = CheckHealth(check(), at: start)
         var rows = CheckDefinition.Rows()
@@ -54,7 +54,7 @@ import Testing
         #expect(hasChanged && health.status == .critical && health.reason == "late")
     }
 
-    @Test("a service is as well as its worst check, and gone when it was critical for too long")
+    @Test("a service has the status of its worst check, and is deregistered if it stays critical")
     func service() {
         let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
         var definition = ServiceDefinition(name: "web", id: "1", port: 80)
@@ -86,10 +86,12 @@ import Testing
         definition.checks[0].interval = .seconds(1)
         health.update(definition, at: start)
         #expect(status(.zero) == .maintenance)
-        #expect(health.checks.map(\.status) == [.passing, .warning], "new settings forget nothing")
+        #expect(
+            health.checks.map(\.status) == [.passing, .warning],
+            "a changed definition keeps the checks' state")
     }
 
-    @Test("what was known before a restart holds until the first result")
+    @Test("the status from before a restart applies until the first result")
     func restart() {
         let earlier = ServiceInstance.Check(name: "http", status: .passing, reason: "200")
         var health = CheckHealth(check(), at: start)
@@ -99,10 +101,12 @@ import Testing
             CheckResult(.critical, "500"), CheckDefinition.Rows(), at: start)
         #expect(hasChanged && health.status == .critical)
         health.recall(earlier)
-        #expect(health.status == .critical, "what it says now counts more")
+        #expect(health.status == .critical, "a new result takes precedence")
     }
 
-    @Test("until all descriptions are known and what stood there before, others hear nothing")
+    @Test(
+        "nothing is published until the definitions are loaded, and the previous status is restored"
+    )
     func beginning() async {
         let heard = Mutex<[[ServiceInstance.Status]]>([])
         let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
@@ -116,7 +120,7 @@ import Testing
         var before = definition.instance(on: machine, [])
         before.checks = [ServiceInstance.Check(name: "http", status: .passing, reason: "200")]
 
-        // The store is read before the folder, and tells of no services.
+        // The store is read before the directory, and defines no services.
         await monitor.watch([], .some)
         await monitor.recall([before])
         #expect(heard.withLock(\.self) == [])
@@ -124,7 +128,7 @@ import Testing
         #expect(heard.withLock(\.self) == [[.passing]])
         await monitor.stop()
 
-        // No server answers for a while, so what stood there is known last.
+        // The store is unreachable at first, so the previous registrations are read last.
         heard.withLock { $0 = [] }
         let late = HealthMonitor(machine, runner, log: Logger(label: "test")) {
             instances, _ in

@@ -3,7 +3,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("How a file comes into its place") struct PlacedFileTests {
+@Suite("Installing rendered files") struct PlacedFileTests {
     private let folder = FileManager.default.temporaryDirectory
         .appendingPathComponent("martlet-\(UUID().uuidString)")
     private var path: String { folder.appendingPathComponent("a.conf").path }
@@ -24,7 +24,7 @@ import Testing
         try FileManager.default.attributesOfItem(atPath: path)[key] as? Int
     }
 
-    @Test("folder, mode and backup are as they were asked for, or as they were")
+    @Test("the directory and backup are created, and the mode is as configured or preserved")
     func access() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         #expect(await place("1") { $0.access.mode = 0o640 } == .placed(before: nil))
@@ -34,14 +34,14 @@ import Testing
         #expect(read() == "2" && read(".bak") == "1")
         #expect(try attribute(.posixPermissions) == 0o640)
         guard case .failed(let reason) = await place("3", { $0.access.user = "nobody-here" }) else {
-            Issue.record("there is no such user")
+            Issue.record("an unknown user was accepted")
             return
         }
         #expect(reason.contains("nobody-here") && read() == "2")
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).count == 2)
     }
 
-    @Test("a link stays, and a pipe is rejected", arguments: [false, true])
+    @Test("a symlink is preserved, and a pipe is rejected", arguments: [false, true])
     func specialFiles(inPlace: Bool) async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         try #require(mkdir(folder.path, 0o700) == 0 && symlink("shared/a.conf", path) == 0)
@@ -58,7 +58,9 @@ import Testing
         #expect(reason.contains("name a regular file"))
     }
 
-    @Test("neither the file nor its backup is more open than asked for", arguments: [false, true])
+    @Test(
+        "neither the file nor its backup is more accessible than configured",
+        arguments: [false, true])
     func backupMode(inPlace: Bool) async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         func modes(_ text: String, _ mode: UInt32?) async -> [Int] {
@@ -76,7 +78,7 @@ import Testing
         #expect(await modes("4", 0o600) == [0o600, 0o600])
     }
 
-    @Test("a file that is mounted by itself is written where it is")
+    @Test("in_place overwrites the file instead of replacing it")
     func inPlace() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         _ = await place("1")
@@ -87,7 +89,7 @@ import Testing
         #expect(try attribute(.systemFileNumber) != number && read() == "3")
     }
 
-    @Test("a check sees the new file, and the old one stays if it says no")
+    @Test("the check command sees the new file, and the old file is kept if it fails")
     func checks() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         _ = await place("old")
@@ -97,13 +99,13 @@ import Testing
         #expect(
             await place("new", checked("grep -q new '{{.src}}' && grep -q old '\(path)'"))
                 == .placed(before: Array("old".utf8)))
-        // Without the staged file's name it looks at what is in place.
+        // A check that does not name the staged file reads the destination.
         #expect(
             await place("newer", checked("grep -q newer '\(path)'"))
                 == .placed(before: Array("new".utf8)))
         for line in ["echo no {{.src}} >/dev/null; exit 1", "exit 1"] {
             guard case .failed = await place("bad", checked(line)) else {
-                Issue.record("the check said no")
+                Issue.record("the file was installed although its check failed")
                 continue
             }
             #expect(read() == "newer")

@@ -3,12 +3,12 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Registrations that fail")
+@Suite("Failed registrations")
 struct PlacementFailureTests {
     private let api = ServiceInstance(service: "api", id: "1", host: "10.0.0.1", port: 80)
     private let web = ServiceInstance(service: "web", id: "1", host: "10.0.0.1", port: 80)
 
-    @Test("failed steps take turns, after all others")
+    @Test("failed steps are retried in rotation, after all other steps")
     func turns() {
         var placement = Placement()
         placement.want([api, web], areAll: true)

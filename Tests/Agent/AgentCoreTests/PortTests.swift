@@ -6,8 +6,8 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Local ports") struct PortTests {
-    @Test("no more connections than allowed, nor more new ones a second")
+@Suite("TCP proxies") struct PortTests {
+    @Test("concurrent connections and the rate of new connections are limited")
     func budget() {
         let start = ContinuousClock.now
         var definition = PortDefinition(service: "web", port: 1)
@@ -26,7 +26,7 @@ import Testing
         #expect((0..<50).count { _ in begin(.seconds(60)) } == 10)
     }
 
-    @Test("what a file says of a port")
+    @Test("proxy definitions are parsed, and invalid ones are reported")
     func file() throws {
         let text =
             "ports:\n- {service: db, listen: 5432, strategy: least-connections, drain: 1s}\n- {port: 1}\n"
@@ -39,7 +39,7 @@ import Testing
         #expect(wrong.faults.first?.remedy.contains("consistent-hash") == true)
     }
 
-    @Test("a port learns of instances that arrive while it binds")
+    @Test("a proxy receives instances that arrive while it binds")
     func instancesWhileBinding() async throws {
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let gate = DispatchSemaphore(value: 0)

@@ -61,7 +61,7 @@ import Testing
         try await server.close()
     }
 
-    @Test("header values and query tokens that a server echoes are redacted, also when cut off")
+    @Test("header values and query tokens that a server echoes are redacted, even if truncated")
     func echoedSecrets() async throws {
         let (server, port) = try await listen { request in
             guard request.hasSuffix("\r\n\r\n") else { return nil }
@@ -87,8 +87,8 @@ import Testing
         "a redirect is validated before it is followed",
         arguments: [
             ("../ok?a b", "200 OK"), ("//127.0.0.1:PORT/ok", "200 OK"),
-            ("http://127.0.0.1:80800/", "the port is"), ("//127.0.0.1:-1/", "the port is"),
-            ("http://127.0.0.1:99999999999999999999/", "the port is"),
+            ("http://127.0.0.1:80800/", "the port must"), ("//127.0.0.1:-1/", "the port must"),
+            ("http://127.0.0.1:99999999999999999999/", "the port must"),
             ("http://[]/", "the host is missing"), ("ftp://127.0.0.1/", "the scheme"),
             ("/a/again", "more than 5 redirects"),
         ])
@@ -124,7 +124,7 @@ import Testing
     }
 
     @Test(
-        "any response gives a result",
+        "unusual and malformed HTTP responses produce a check result",
         arguments: [
             ("HTTP/1.1 103 Early\r\n\r\nHTTP/1.1 204 Fine\r\n\r\n", "204"),
             ("HTTP/1.1 101 Upgrade\r\nconnection: upgrade\r\nupgrade: x\r\n\r\nrest", "101"),
@@ -152,7 +152,7 @@ import Testing
         try await server.close()
     }
 
-    @Test("h2ping needs the acknowledgement", arguments: [true, false])
+    @Test("an h2ping check passes only if the ping is acknowledged", arguments: [true, false])
     func ping(isAcknowledged: Bool) async throws {
         let (server, port) = try await listen { request in
             guard request.hasSuffix("kvagent!") else { return nil }
@@ -164,7 +164,7 @@ import Testing
         try await server.close()
     }
 
-    @Test("udp passes on silence, and fails on a closed port")
+    @Test("a UDP check passes without a response, and fails on a closed port")
     func datagrams() async throws {
         let loops = MultiThreadedEventLoopGroup.singleton
         let server = try await DatagramBootstrap(group: loops).bind(host: "127.0.0.1", port: 0)

@@ -2,18 +2,18 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Files and their service in step") struct ReloadGroupTests {
+@Suite("The install and reload state machine") struct ReloadGroupTests {
     private let start = ContinuousClock.now
     private let old: [UInt8] = [1]
     private let new: [UInt8] = [2]
 
-    /// Places what the group wants to have placed.
+    /// Completes the pending installation step with these results.
     private func place(
         _ group: inout ReloadGroup, _ results: [String: ReloadGroup.Placing],
         at now: ContinuousClock.Instant
     ) {
         guard case .place(let contents) = group.next(at: now) else {
-            Issue.record("nothing is to be placed")
+            Issue.record("no installation is pending")
             return
         }
         group.placed(contents, results, at: now)
@@ -23,7 +23,7 @@ import Testing
         ReloadGroup(hasCommand: true, needsReload: needsReload)
     }
 
-    @Test("what was rendered is placed, and the command runs once for all files")
+    @Test("rendered files are installed, and the reload command runs once for all of them")
     func straight() {
         var group = group()
         #expect(group.next(at: start) == .rest(until: nil))
@@ -37,7 +37,7 @@ import Testing
         #expect(group.condition(of: "a") == .inStep && group.condition(of: "b") == .inStep)
     }
 
-    @Test("nothing runs for a file that is as it should be")
+    @Test("an unchanged file causes no reload")
     func unchanged() {
         var group = group()
         group.want(new, at: "a")
@@ -45,7 +45,7 @@ import Testing
         #expect(group.next(at: start) == .rest(until: nil) && group.condition(of: "a") == .inStep)
     }
 
-    @Test("an agent that was stopped before the command runs it when it is back")
+    @Test("an agent that stopped before the reload runs the command after its restart")
     func interrupted() {
         var group = group(needsReload: true)
         group.want(new, at: "a")
@@ -53,7 +53,7 @@ import Testing
         #expect(group.next(at: start) == .reload)
     }
 
-    @Test("a file that can't be loaded makes way for the old one, and is tried again later")
+    @Test("a failed reload restores the old file, and the new one is retried after a backoff")
     func restoration() {
         var group = group()
         group.want(new, at: "a")
@@ -65,7 +65,7 @@ import Testing
         #expect(group.next(at: start) == .reload)
         group.reloaded(nil, at: start)
         #expect(group.next(at: start) == .rest(until: start + .seconds(1)))
-        #expect(group.condition(of: "a") == .failed("exit code 1"), "the old file is no success")
+        #expect(group.condition(of: "a") == .failed("exit code 1"), "the failure is still reported")
         let later = start + .seconds(1)
         #expect(group.next(at: later) == .place(["a": new]))
         place(&group, ["a": .placed(before: old)], at: later)
@@ -73,7 +73,7 @@ import Testing
         #expect(group.next(at: later) == .rest(until: nil) && group.condition(of: "a") == .inStep)
     }
 
-    @Test("without an old file the command is tried again until it succeeds")
+    @Test("without an old file, the reload command is retried until it succeeds")
     func noOldFile() {
         var group = group()
         group.want(new, at: "a")
@@ -87,7 +87,7 @@ import Testing
         #expect(group.condition(of: "a") == .inStep)
     }
 
-    @Test("a file that its check turns down doesn't hold up the others; news end its pause")
+    @Test("a failed check does not block other files, and new contents reset its backoff")
     func check() {
         var group = group()
         group.want(new, at: "a")
@@ -101,7 +101,7 @@ import Testing
         #expect(group.next(at: start) == .place(["a": old]))
     }
 
-    @Test("an old file that is wanted again is in step at once, or when it is back")
+    @Test("a file that is rendered back to its old contents is up to date once they are restored")
     func takenBack() {
         for comesEarly in [false, true] {
             var group = group()
@@ -121,7 +121,7 @@ import Testing
         }
     }
 
-    @Test("a check that fails for what nobody wants any more holds nothing up")
+    @Test("a failed check of superseded contents is ignored")
     func outdatedFailure() {
         var group = group()
         group.want(old, at: "a")
@@ -133,7 +133,7 @@ import Testing
         #expect(group.condition(of: "a") == .inStep)
     }
 
-    @Test("what is rendered while files are placed or the command runs comes next")
+    @Test("contents rendered during an installation or reload are installed next")
     func meanwhile() {
         var group = group()
         group.want(new, at: "a")

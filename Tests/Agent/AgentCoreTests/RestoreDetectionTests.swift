@@ -7,7 +7,7 @@ import Testing
 @Suite("The agent's view after a restore")
 struct RestoreDetectionTests {
     @Test(
-        "recovers if the cluster is another one, whatever the revision",
+        "a different cluster ID is treated as a restore, whatever the revision",
         arguments: [(UInt64?(8), true), (7, false), (nil, false)])
     func otherCluster(cluster: UInt64?, isRestore: Bool) {
         var known = KnownInstances(keys: InstanceKeys())

@@ -30,7 +30,7 @@ import Testing
         content.items.map { $0.checks.map { $0.probe.kind.isEmpty ? "rejected" : $0.probe.kind } }
     }
 
-    @Test("a check reaches its service in another file, and a node's check reaches all")
+    @Test("a top-level check attaches to its service in another file, and a node check to all")
     func topLevelChecks() {
         let content = read([
             "a.json": #"{"check": {"name": "up", "service_id": "w", "tcp": ":80"}}"#,
@@ -41,7 +41,7 @@ import Testing
         #expect(content.items.first?.checks.map(\.id) == ["up", "disk"])
     }
 
-    @Test("a file can be a bare check, and a service without a name is no check of the node")
+    @Test("a file can be a bare check, and a service without a name does not become a node check")
     func bareFiles() {
         let content = read([
             "a.json": Self.web, "b.json": #"{"Name": "up", "ServiceID": "w", "TTL": "1m"}"#,
@@ -125,7 +125,7 @@ import Testing
     }
 
     @Test(
-        "forms that Consul accepts",
+        "the definition forms that Consul accepts are parsed",
         arguments: [
             (#"data_dir = "/d"  service { name = "a" check { ttl = "1m" } }"#, [["ttl"]]),
             (#"services = { name = "a" } services = { name = "b" }"#, [[], []]),
@@ -192,7 +192,7 @@ import Testing
         }
     }
 
-    @Test("a report for a node's TTL check reaches every service")
+    @Test("an update of a node's TTL check applies to every service")
     func nodeReport() async {
         let content = read(["a.yaml": "services: [{name: a}, {name: b}]\ncheck: {id: n, ttl: 5m}"])
         let monitor = HealthMonitor(

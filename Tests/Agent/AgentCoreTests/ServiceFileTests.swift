@@ -4,7 +4,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Files that describe services") struct ServiceFileTests {
+@Suite("Service definition files") struct ServiceFileTests {
     private func read(_ text: String) -> ReadFile<ServiceDefinition> {
         ServiceFile(Array(text.utf8), node: "n1").content
     }
@@ -16,7 +16,7 @@ import Testing
         #expect(merged.items.count == 2 && merged.items == expanded.items)
     }
 
-    @Test("a file of Consul's and the same as YAML say the same")
+    @Test("a Consul JSON file and its YAML equivalent define the same service")
     func formats() throws {
         let json = read(
             """
@@ -58,7 +58,7 @@ import Testing
         #expect(service.place == .init(service: "web", id: "web-1") && service.weight == 5)
         let check = try #require(service.checks.first)
         guard case .http(let request, let security) = check.probe else {
-            Issue.record("it is \(check.probe)")
+            Issue.record("unexpected probe: \(check.probe)")
             return
         }
         #expect(request.method == "HEAD" && request.header.map(\.value) == ["1", "2"])
@@ -67,14 +67,14 @@ import Testing
         #expect(check.rows.failuresBeforeWarning == 3 && check.id == "service:web-1")
     }
 
-    @Test("a service without an id has its machine's, and needs nothing but a name")
+    @Test("a service needs only a name, and its ID defaults to the node name")
     func short() {
         #expect(read("name: web").items.map(\.place) == [.init(service: "web", id: "n1")])
         #expect(read("{name: web, check: {ttl: 9s}}").items.first?.checks.count == 1)
         #expect(read("{\"services\": [{\"name\": \"a\"}, {\"name\": \"b\"}]}").items.count == 2)
     }
 
-    @Test("a check may stand by itself and name its service")
+    @Test("a top-level check attaches to the service that it names")
     func looseChecks() throws {
         let file = read(
             """
@@ -88,7 +88,7 @@ import Testing
         #expect(file.faults.map(\.line) == [5])
     }
 
-    @Test("short check times are raised with a warning, and any ID is accepted, as in Consul")
+    @Test("short check durations are raised with a warning, and any ID is accepted, as in Consul")
     func consulLeniency() throws {
         let file = read(
             """
@@ -104,14 +104,14 @@ import Testing
     }
 
     @Test(
-        "what is wrong is named with its line, and costs that service alone",
+        "an invalid service is reported with its line, and does not affect the others",
         arguments: [
-            ("{name: b, prot: 80}", "is it port?"), ("{name: b, port: 80000}", "65535"),
+            ("{name: b, prot: 80}", "closest match is port"), ("{name: b, port: 80000}", "65535"),
             ("{port: 80}", "no name"), ("{name: a/b}", "slash"), ("{name: b, check: {}}", "http"),
             ("{name: b, check: {http: x}}", "http://"), ("{name: b, check: {tcp: x}}", "HOST:PORT"),
             ("{name: b, check: {ttl: soon}}", "10s"), ("{name: b, proxy: {}, kind: x}", "mesh"),
             ("{name: b, check: {tcp: 'a:1', ttl: 3s}}", "two checks"),
-            ("{name: b, name: c}", "already"), ("{name: b, meta: x}", "names and values"),
+            ("{name: b, name: c}", "already"), ("{name: b, meta: x}", "names to values"),
         ])
     func faults(service: String, part: String) throws {
         let file = read("services:\n- {name: a}\n- \(service)\n")
@@ -121,7 +121,7 @@ import Testing
         #expect("\(fault)".contains(part), "\(fault)")
     }
 
-    @Test("a file that can't be read says where it ends to make sense")
+    @Test("an unparsable file is reported with its line or cause")
     func broken() {
         #expect(read("{\n\"service\": {\n\"name\": \"a\"\n\"port\": 1}}").faults.first?.line == 4)
         #expect(read("service:\n\tname: a").faults.first?.cause.contains("tab") == true)
@@ -129,7 +129,7 @@ import Testing
         #expect(read("- a").faults.first?.cause.contains("no service") == true)
     }
 
-    @Test("while a file is broken, what it said before goes on; the store's word counts more")
+    @Test("an invalid file keeps its last valid definitions, and the store takes precedence")
     func catalog() {
         func content(_ text: String) -> FolderFollower.Contents { .success(Array(text.utf8)) }
         var catalog = Catalog<ServiceDefinition>(storedPrefix: "/agents/") {
@@ -147,10 +147,11 @@ import Testing
         #expect(catalog.content.items.isEmpty && catalog.content.faults.isEmpty)
         let twice = ["/etc/a.yaml": content("name: web"), "/etc/b.yaml": content("name: web")]
         catalog.replace(twice, under: "/etc/")
-        #expect(catalog.content.faults.first?.cause.contains("/etc/a.yaml already") == true)
+        #expect(
+            catalog.content.faults.first?.cause.contains("already defined in /etc/a.yaml") == true)
     }
 
-    @Test("a broken file hides something only if nobody knows what it said")
+    @Test("an invalid file makes the set incomplete only if it has never been valid")
     func coverage() {
         func content(_ text: String) -> FolderFollower.Contents { .success(Array(text.utf8)) }
         var catalog = Catalog<ServiceDefinition> { ServiceFile($0, name: $1, node: "n1").content }
@@ -165,12 +166,12 @@ import Testing
         #expect(catalog.isComplete)
     }
 
-    @Test("a folder that can't be read is told, and takes nothing away") func folders() async throws
+    @Test("an unreadable directory is reported, and its files are kept") func folders() async throws
     {
         let folder = FileManager.default.temporaryDirectory.appending(path: "\(UUID())").path
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var files = FolderFollower(folder, endings: [".yaml"]).makeAsyncIterator()
-        #expect(await files.next()?.isEmpty == true, "it isn't there yet")
+        #expect(await files.next()?.isEmpty == true, "the directory does not exist yet")
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
         try Data("name: web".utf8).write(to: URL(filePath: "\(folder)/a.yaml"))
         #expect(await files.next()?.keys.sorted() == ["\(folder)/a.yaml"])
@@ -179,13 +180,13 @@ import Testing
         let found = try #require(await files.next())
         #expect(found.keys.sorted() == ["\(folder)/", "\(folder)/a.yaml"])
         guard case .failure(let fault) = found["\(folder)/"] else {
-            Issue.record("the folder has no fault")
+            Issue.record("the directory has no error")
             return
         }
-        #expect(fault.cause.contains("can't be read"))
+        #expect(fault.cause.contains("cannot read the directory"))
     }
 
-    @Test("what stood there before a restart goes when nothing else may describe it")
+    @Test("a registration from before a restart is removed only once no definition can claim it")
     func placement() {
         let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
         let (web, old) = ("web", "old")
@@ -194,11 +195,11 @@ import Testing
         }
         var placement = Placement()
         placement.found([instance(web), instance(old)])
-        #expect(placement.next == nil, "nobody knows yet")
+        #expect(placement.next == nil, "the definitions are not loaded yet")
         placement.want([instance(web)], areAll: false)
-        #expect(placement.next == nil, "a broken file may describe it")
+        #expect(placement.next == nil, "an invalid file may define it")
         placement.want([], areAll: false)
-        #expect(placement.next == .remove(instance(web)), "it was described, and no longer is")
+        #expect(placement.next == .remove(instance(web)), "its definition was removed")
         placement.took(.remove(instance(web)))
         placement.want([], areAll: true)
         #expect(placement.next == .remove(instance(old)))

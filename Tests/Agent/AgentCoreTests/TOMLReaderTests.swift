@@ -2,9 +2,9 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("TOML as resources of confd have it") struct TOMLReaderTests {
+@Suite("The TOML parser") struct TOMLReaderTests {
     @Test(
-        "what it says",
+        "tables, strings, numbers and arrays are parsed",
         arguments: [
             ("", "{}"), ("# nothing\n\n", "{}"), ("a = 1", #"{a:"1"}"#),
             ("[t]\na = \"x\\ty\"  # note\nb='c:\\d'\r\n", #"{t:{a:"x\#ty",b:"c:\d"}}"#),
@@ -19,11 +19,12 @@ import Testing
     }
 
     @Test(
-        "mistakes have their line",
+        "a syntax error reports its line and cause",
         arguments: [
-            ("a = 1\nb = x y", 2, "quotation marks"), ("a = 1\n\"b", 2, "no end"),
+            ("a = 1\nb = x y", 2, "put strings in quotes"), ("a = 1\n\"b", 2, "not closed"),
             ("[t\na = 1", 1, "]"), ("a = 1\nb", 2, "="), ("a = [1, 2", 1, "comma"),
-            ("a = \"\\q\"", 1, "no \\q"), ("a = 1 b = 2", 1, "follows"), ("= 1", 1, "name"),
+            ("a = \"\\q\"", 1, "unknown escape sequence \\q"),
+            ("a = 1 b = 2", 1, "end of the line"), ("= 1", 1, "name"),
             (String(repeating: "a.", count: 100_000) + "a = 1", 1, "dotted parts"),
         ])
     func faults(toml: String, line: Int, part: String) {

@@ -3,14 +3,14 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Files that describe templates") struct TemplateFileTests {
+@Suite("Template definition files") struct TemplateFileTests {
     private func read(_ text: String, _ path: String = "/etc/x/a.yaml") -> ReadFile<
         TemplateDefinition
     > {
         TemplateFile(Array(text.utf8), path: path).content
     }
 
-    @Test("a resource of confd's finds its template, owner and commands")
+    @Test("a confd resource is parsed with its template path, owner and commands")
     func confd() throws {
         let content = read(
             """
@@ -33,7 +33,7 @@ import Testing
         #expect(template.reload?.words.last == "nginx -s reload" && template.prefix == "/app")
     }
 
-    @Test("settings of consul-template, and paths seen from the file")
+    @Test("consul-template settings are parsed, with paths relative to the file")
     func consulTemplate() throws {
         let content = read(
             """
@@ -102,15 +102,16 @@ import Testing
     }
 
     @Test(
-        "mistakes are named",
+        "an invalid definition is reported with its cause",
         arguments: [
-            ("exec: {command: app}", "top-level exec"), ("tempalte: {}", "is it template?"),
+            ("exec: {command: app}", "top-level exec"),
+            ("tempalte: {}", "closest match is template"),
             ("{}", "no template"), ("template: {destination: a}", "source"),
             ("template: {source: a}", "destination"),
             ("template: {source: a, contents: b, destination: c}", "remove one"),
             ("template: {source: a, destination: b, mode: rw}", "0644"),
             ("template: {source: a, destination: b, dialect: jinja}", "confd"),
-            ("template: {source: a, destination: b, comand: c}", "is it command?"),
+            ("template: {source: a, destination: b, comand: c}", "closest match is command"),
         ])
     func faults(text: String, part: String) throws {
         let content = read(text)
@@ -120,7 +121,7 @@ import Testing
         #expect(broken.faults.first?.line == 1, "\(broken.faults)")
     }
 
-    @Test("a difference shows what goes and what comes, with a little around it")
+    @Test("a diff shows removed and added lines with context")
     func difference() {
         let old = Array((1...20).map { "\($0)\n" }.joined().utf8)
         let new = Array((1...20).map { $0 == 10 ? "ten\n" : "\($0)\n" }.joined().utf8)

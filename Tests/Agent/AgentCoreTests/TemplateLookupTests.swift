@@ -5,7 +5,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Keys and services as templates name them") struct TemplateLookupTests {
+@Suite("Key and service lookups in templates") struct TemplateLookupTests {
     private func state(_ values: [String: String]) -> RangeNotice {
         let pairs = values.sorted { $0.key < $1.key }.map { key, value in
             var pair = Etcd.KeyValue()
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test(
-        "a leading slash finds the key without it, and else the key with it",
+        "a key with a leading slash is looked up without it first, and then with it",
         arguments: [
             (#"{{key "/app/a"}} {{keyExists "/app/a"}} {{keyOrDefault "/app/a" "x"}}"#, "1 true 1"),
             (#"{{range ls "/app"}}{{.Key}} {{key .Path}}{{end}}"#, "a 1"),
@@ -51,7 +51,7 @@ import Testing
         #expect(render(template, keys) == expected)
     }
 
-    @Test("the second lookup respects the prefix, and needs no permission")
+    @Test("the lookup with a leading slash respects the prefix, and needs no permission")
     func leadingSlashLimits() {
         let template = #"{{keyOrDefault "/app/a" "none"}} {{len (ls "/app/")}}"#
         #expect(render(template, store(["/app/a": "1"])) { $0.prefix = "p" } == "none 0")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("What a template may see and report") struct TemplateSecrecyTests {
+@Suite("Redaction and key scopes of templates") struct TemplateSecrecyTests {
     private func render(
         _ definition: TemplateDefinition, _ values: KeyValuePairs<String, String>,
         revealsValues: Bool = false
@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test(
-        "messages contain no value, nor anything derived from one",
+        "error messages contain neither a value nor anything derived from one",
         arguments: [
             "{{$v | parseInt}}", "{{$v | toUpper | parseFloat}}", "{{$v | parseBool}}",
             "{{add 1 $v}}", "{{range $v}}{{end}}", "{{sprig_fail $v}}", "{{mustEnv $v}}",
@@ -47,7 +47,7 @@ import Testing
                 "hush"))
     }
 
-    @Test("command output loses whole values and fields of documents")
+    @Test("whole values and fields of documents are redacted in command output")
     func commandOutput() {
         var redactor = ValueRedactor()
         for value in ["a-b!c", #"{"pw":"sesame"}"#, "1"] { redactor.add(Array(value.utf8)) }
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(
-        "confd's keys limit what is seen and watched",
+        "confd's keys setting limits which keys are visible and watched",
         arguments: [
             (#"["/app"]"#, "[1] false"), (#"["app/", "/app/a"]"#, "[1] false"),
             (#"["/db/pw", "/apple", "/app/*"]"#, "[1 2 3] true"), (#"["/db/p"]"#, "[] false"),

@@ -2,14 +2,15 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("Whether templates can work with new values") struct ValueAccountTests {
+@Suite("Rollout status reports for templates") struct ValueAccountTests {
     private typealias Files = [String: ValueAccount.FileState]
 
     private func failed(_ text: String, _ attempt: Int) -> ValueAccount.FileState {
         .failed(.init(text: text, attempt: attempt))
     }
 
-    /// What is said of each: news with a revision, or nil if none came, and how the files are then.
+    /// The report after each step. A step has the revision of an update, or nil for none, and the
+    /// resulting file states.
     private func reports(_ steps: [(news: Int64?, files: Files)]) -> [ValueAccount.Report?] {
         var account = ValueAccount()
         return steps.map { step in
@@ -19,9 +20,9 @@ import Testing
         }
     }
 
-    @Test("values that don't work are refused each time they come")
+    @Test("values that fail are reported each time they arrive")
     func refusals() {
-        // They go, with the revision unchanged, and come again.
+        // The values are reverted without a new revision, and then arrive again.
         let (first, second) = (failed("bad", 1), failed("bad", 3))
         let good: Files = ["a": .inStep]
         #expect(
@@ -35,7 +36,7 @@ import Testing
                 == .refuses("a: bad", at: 7))
     }
 
-    @Test("trouble that others make stops no rollout")
+    @Test("a failure that the values did not cause does not stop a rollout")
     func others() {
         let down = failed("down", 1)
         #expect(
@@ -45,7 +46,7 @@ import Testing
             ]) == [.runs(5), nil, nil, .runs(6), nil, nil, .runs(7)])
     }
 
-    @Test("a file in trouble hides no other's")
+    @Test("one failing file does not hide the failure of another")
     func several() {
         let old = failed("old", 1)
         for other in [old, .lacking] {

@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test("DNS prefers local instances only on request, and falls back")
+    @Test("DNS prefers local instances only if configured to, and falls back to other zones")
     func dns() throws {
         var instances: [ServiceInstance] = [
             instance("10.0.0.1", "b", port: 1), instance("10.0.0.2", "a", port: 2),

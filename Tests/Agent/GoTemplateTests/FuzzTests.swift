@@ -3,7 +3,7 @@ import Testing
 
 @testable import GoTemplate
 
-@Suite("Any text is a template, or refused")
+@Suite("Fuzzing of the template language")
 struct FuzzTests {
     private static let pieces = [
         "{{", "}}", "{{- ", " -}}", " ", "\n", "(", ")", "|", ":=", "=", ",", ".", "$", "$x", "$y",
@@ -24,7 +24,7 @@ struct FuzzTests {
         return limits
     }()
 
-    /// Renders a text that nobody has written, and sees that the bounds hold.
+    /// Renders generated input, and checks that the limits hold.
     private func render(_ text: [UInt8]) {
         let meter = Meter(Self.limits)
         do {
@@ -42,7 +42,7 @@ struct FuzzTests {
         #expect(meter.steps <= Self.limits.steps)
     }
 
-    @Test("pieces in any order", arguments: 1...4)
+    @Test("random token sequences render or fail within the limits", arguments: 1...4)
     func pieces(seed: UInt64) {
         var random = Seeded(seed: seed)
         for _ in 0..<1_500 {
@@ -53,7 +53,7 @@ struct FuzzTests {
         }
     }
 
-    @Test("good templates with changed bytes", arguments: 1...4)
+    @Test("mutated valid templates render or fail within the limits", arguments: 1...4)
     func changedBytes(seed: UInt64) throws {
         var random = Seeded(seed: seed)
         let templates = try ReferenceTests.files.sorted().flatMap { file in

@@ -3,9 +3,9 @@ import Testing
 
 @testable import GoTemplate
 
-@Suite("No template can hang or exhaust the caller")
+@Suite("Resource limits of templates")
 struct LimitTests {
-    /// What comes of a template; functions wrap a value into a list and make a text longer.
+    /// Renders a template. The function `wrap` returns a list that holds its argument twice.
     private func render(
         _ text: String, _ limits: RenderLimits = RenderLimits()
     ) -> Result<String, TemplateError> {
@@ -20,12 +20,13 @@ struct LimitTests {
 
     private func expectLimit(_ text: String, _ limits: RenderLimits = RenderLimits()) {
         switch render(text, limits) {
-        case .success(let output): Issue.record("\(output.count) bytes came out")
+        case .success(let output):
+            Issue.record("no limit was reached; the output has \(output.count) bytes")
         case .failure(let error): #expect(error.kind == .limit, "\(error)")
         }
     }
 
-    @Test("blocks and parentheses that stand too deep in each other are refused")
+    @Test("blocks and parentheses that are nested too deeply are rejected")
     func nestedSource() {
         for piece in ["{{if 1}}", "{{range 2}}", "{{with 1}}", "{{block \"a\" 1}}"] {
             expectLimit(String(repeating: piece, count: 2_000))
@@ -34,26 +35,26 @@ struct LimitTests {
         expectLimit("{{" + String(repeating: "print (", count: 2_000))
     }
 
-    @Test("there is an end to texts and variables")
+    @Test("the template size and the number of variables are limited")
     func longSource() {
         expectLimit(String(repeating: "a", count: Parser.maxBytes + 1))
         expectLimit((0..<1_100).map { "{{$v\($0) := 1}}" }.joined())
     }
 
-    @Test("a long row of else-ifs isn't a deep one")
+    @Test("a long else-if chain does not count as nesting")
     func elseIf() throws {
         let row = String(repeating: "{{else if 0}}a", count: 10_000)
         #expect(try render("{{if 0}}\(row){{else}}b{{end}}").get() == "b")
     }
 
-    @Test("a template that calls itself ends")
+    @Test("infinite recursion stops at the depth limit")
     func recursion() {
         expectLimit("{{define \"a\"}}{{template \"a\"}}{{end}}{{template \"a\"}}")
         expectLimit("{{define \"a\"}}{{if 1}}{{template \"a\"}}{{end}}{{end}}{{template \"a\"}}")
         expectLimit("{{template \"t\"}}")
     }
 
-    @Test("the deepest template that is allowed fits on a small stack")
+    @Test("the most deeply nested valid template fits on a small stack")
     func stack() throws {
         let blocks = Parser.maxDepth / 2 - 1
         let text =
@@ -61,14 +62,14 @@ struct LimitTests {
             + String(repeating: "(print ", count: blocks) + "1"
             + String(repeating: ")", count: blocks) + "}}{{template \"a\"}}"
             + String(repeating: "{{end}}", count: blocks + 1) + "{{template \"a\"}}"
-        // An optimised build needs a fraction of it; threads usually have eight megabytes.
+        // An optimized build needs a fraction of this; threads usually have eight megabytes.
         let thread = Thread { self.expectLimit(text) }
         thread.stackSize = 2 << 20
         thread.start()
         while !thread.isFinished { usleep(1_000) }
     }
 
-    @Test("loops end")
+    @Test("long loops stop at the step limit")
     func loops() {
         var limits = RenderLimits()
         limits.steps = 100_000
@@ -80,7 +81,7 @@ struct LimitTests {
         expectLimit(calls.joined() + "{{define \"60\"}}{{end}}{{template \"0\"}}", limits)
     }
 
-    @Test("output and texts have an end")
+    @Test("the sizes of the output and of intermediate strings are limited")
     func sizes() {
         var limits = RenderLimits()
         limits.outputBytes = 1_000
@@ -94,9 +95,9 @@ struct LimitTests {
         expectLimit("{{$x := printf \"%99999d\" 1}}{{html $x $x}}{{js $x $x}}", limits)
     }
 
-    @Test("values can't grow without end")
+    @Test("nested values cannot grow without bound")
     func values() {
-        // Each list holds the one before it twice: written out, the last one would never end.
+        // Each list holds the previous one twice, so printing the last would take exponential time.
         let deep = "{{$x := 1}}{{range 100}}{{$x = wrap $x}}{{end}}"
         var limits = RenderLimits()
         limits.textBytes = 10_000
@@ -105,7 +106,7 @@ struct LimitTests {
         expectLimit("{{$x := 1}}{{range 10000}}{{$x = wrap $x}}{{end}}")
     }
 
-    @Test("steps are counted over all that one rendering does")
+    @Test("the meter accumulates steps across renderings")
     func meter() throws {
         let meter = Meter()
         let template = try Template(Array("{{range 10}}{{.}}{{end}}".utf8), name: "t")

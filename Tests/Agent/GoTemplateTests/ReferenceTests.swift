@@ -3,7 +3,7 @@ import Testing
 
 @testable import GoTemplate
 
-/// Compares with what Go's own text/template made of the same templates (`Reference`).
+/// Compares with the recorded output of Go's text/template for the same templates (`Reference`).
 @Suite("Templates render as Go renders them")
 struct ReferenceTests {
     struct Case: Decodable {
@@ -42,7 +42,7 @@ struct ReferenceTests {
         return try JSONDecoder().decode([Case].self, from: data)
     }
 
-    @Test("the same bytes, and the same messages", arguments: files.sorted())
+    @Test("output and error messages match Go's byte for byte", arguments: files.sorted())
     func reference(file: String) throws {
         let cases = try Self.cases(of: file)
         #expect(cases.count > 10)

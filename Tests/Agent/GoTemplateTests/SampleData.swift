@@ -1,6 +1,6 @@
 @testable import GoTemplate
 
-/// What the templates of `Cases` are rendered with: the same as in `Reference/language.go`.
+/// The data and functions for the templates in `Cases`. They mirror `Reference/language.go`.
 enum SampleData {
     final class Service: Object {
         let typeName = "*main.Service"
@@ -96,7 +96,7 @@ enum SampleData {
 }
 
 extension Template.Rendering {
-    /// What was written; nothing if the template waits.
+    /// The output; empty if the template is waiting.
     var text: String {
         switch self {
         case .complete(let bytes): String(decoding: bytes, as: UTF8.self)

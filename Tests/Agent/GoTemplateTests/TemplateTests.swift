@@ -2,7 +2,7 @@ import Testing
 
 @testable import GoTemplate
 
-@Suite("Templates as values")
+@Suite("The template API")
 struct TemplateTests {
     private func template(
         _ text: String, functions: Set<String> = [], refusals: [String: String] = [:]
@@ -10,7 +10,7 @@ struct TemplateTests {
         try Template(Array(text.utf8), name: "file", functions: functions, refusals: refusals)
     }
 
-    @Test("a template is read once and rendered by many at once")
+    @Test("a parsed template can be rendered concurrently")
     func concurrent() async throws {
         let template = try template("{{range $i, $e := .}}{{$i}}{{$e}}{{end}}")
         let outputs = try await withThrowingTaskGroup(of: String.self) { group in
@@ -24,7 +24,7 @@ struct TemplateTests {
         #expect(outputs == Array(repeating: "071x", count: 8))
     }
 
-    @Test("says which functions it calls with which constants")
+    @Test("a template lists its function calls with their constant arguments")
     func calls() throws {
         let text = """
             {{define "part"}}{{key "in/part"}}{{end}}
@@ -39,7 +39,7 @@ struct TemplateTests {
             ])
     }
 
-    @Test("a refused function is named with the reason")
+    @Test("the error for an unsupported function includes the reason")
     func refusal() {
         #expect {
             try template("\n{{secret \"a\"}}", refusals: ["secret": "there is no Vault here"])
@@ -51,7 +51,7 @@ struct TemplateTests {
         }
     }
 
-    @Test("a failure knows where it happened")
+    @Test("a rendering error has its line and column")
     func position() {
         #expect {
             try template("\n ä{{index 3 1}}").render()
@@ -61,7 +61,7 @@ struct TemplateTests {
         }
     }
 
-    @Test("lists are shared under several names, maps are not")
+    @Test("lists have reference semantics, and maps have value semantics")
     func references() throws {
         let functions = [
             "reverse": Function(.list(.any)) { call in

@@ -2,16 +2,16 @@ import Testing
 
 @testable import GoTemplate
 
-@Suite("A template waits for what isn't there yet")
+@Suite("Templates that wait for missing data")
 struct WaitingTests {
-    /// Renders with a function that has values for some names only.
+    /// Renders with a `key` function that has values only for some names.
     private func render(
         _ text: String, there: [String: String] = [:]
     ) throws -> Template.Rendering {
         let functions = [
             "key": Function(.text) { call in
                 let name = Formatter.message(call.arguments[0])
-                guard let value = there[name] else { throw NotYet("\(name) isn't there") }
+                guard let value = there[name] else { throw NotYet("\(name) is missing") }
                 return .string(value)
             },
             "part": Function(.text) { call in
@@ -28,7 +28,7 @@ struct WaitingTests {
         return calls.map { "\($0.line): \($0.call)" }
     }
 
-    @Test("one pass names all that is missing, each once, and writes nothing")
+    @Test("one pass reports each missing value once, and produces no output")
     func all() throws {
         let text = "a{{key \"x\"}}\n{{key \"y\"}}{{range 3}}{{key \"x\"}}{{key \"z\"}}{{end}}"
         #expect(try waiting(text) == ["1: key \"x\"", "2: key \"y\"", "2: key \"z\""])
@@ -36,7 +36,7 @@ struct WaitingTests {
         #expect(try render(text, there: ["x": "1", "y": "2", "z": "3"]).text == "a1\n2131313")
     }
 
-    @Test("what follows from something missing isn't asked for")
+    @Test("a call that depends on missing data is not reported as waiting")
     func consequences() throws {
         #expect(try waiting("{{$x := key \"a\"}}{{key $x}}{{key \"b\"}}").count == 2)
         #expect(try waiting("{{$x := \"o\"}}{{$x = key \"a\"}}{{key $x}}").count == 1)
@@ -47,7 +47,7 @@ struct WaitingTests {
         #expect(try waiting("{{define \"p\"}}x{{key \"a\"}}{{end}}{{part \"p\" | key}}").count == 1)
     }
 
-    @Test("a mistake before anything is missing is told at once, one behind it later")
+    @Test("an error before a waiting call is thrown immediately, and one after it is deferred")
     func mistakes() throws {
         #expect(throws: TemplateError.self) { try waiting("{{index \"\" 1}}{{key \"a\"}}") }
         let text = "{{$x := \"\"}}{{if key \"a\"}}{{$x = \"ab\"}}{{end}}{{index $x 1}}"

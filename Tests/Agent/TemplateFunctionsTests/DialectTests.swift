@@ -5,7 +5,7 @@ import Testing
 
 @testable import TemplateFunctions
 
-/// Renders a template over some data; a failure is told as text.
+/// Renders a template, and returns its output, its waiting calls or its error as a string.
 func rendered(
     _ text: String, _ dialect: ConfigurationTemplate.Dialect = .consulTemplate,
     with data: any TemplateData = SampleData()
@@ -22,7 +22,7 @@ func rendered(
     }
 }
 
-@Suite("Each dialect has its tool's functions")
+@Suite("The functions of each dialect")
 struct DialectTests {
     private static let tools: [(ConfigurationTemplate.Dialect, String)] = [
         (
@@ -55,7 +55,7 @@ struct DialectTests {
         ),
     ]
 
-    @Test("every function of a tool is there, or refused with what to do instead")
+    @Test("every function of the original tool is implemented, or rejected with an alternative")
     func names() {
         for (dialect, names) in Self.tools {
             let vocabulary = dialect.vocabulary
@@ -68,10 +68,10 @@ struct DialectTests {
         }
     }
 
-    @Test("the manual page names every function")
+    @Test("the template reference documents every function")
     func manual() throws {
         let page = Repository.url("docs/reference/templates.md")
-        // What stands between backquotes is at the odd places.
+        // The code spans are the pieces at odd indexes.
         let code = try String(contentsOf: page, encoding: .utf8).split(
             separator: "`", omittingEmptySubsequences: false
         ).enumerated().filter { $0.offset % 2 == 1 }.map(\.element)
@@ -85,32 +85,32 @@ struct DialectTests {
         }
     }
 
-    @Test("a refused function is named when the template is read, even where it never runs")
+    @Test("an unsupported function is rejected at parse time, even if it would never run")
     func refusals() {
         #expect(
             rendered("{{if false}}{{secret \"a\"}}{{end}}")
-                == "template: t:1: function \"secret\" not defined: it asks Vault, which isn't "
-                + "connected; keep the value in a file and use file, or in the store and use key")
+                == "template: t:1: function \"secret\" not defined: Vault is not "
+                + "supported; keep the value in a file and use file, or in the store and use key")
         #expect(rendered("{{cgetv \"/a\"}}", .confd).contains("use the function without the c"))
         #expect(rendered("{{getv \"/a\"}}").contains("function \"getv\" not defined"))
         #expect(rendered("{{key \"a\"}}", .confd).contains("function \"key\" not defined"))
     }
 
-    @Test("the same names mean what their tool means")
+    @Test("a function name that both dialects have follows each tool's semantics")
     func clashes() {
         #expect(rendered("{{split \",\" \"a,b\" | len}}") == "2")
         #expect(rendered("{{split \"a,b\" \",\" | len}}", .confd) == "2")
         #expect(rendered("{{contains \"b\" \"abc\"}}") == "true")
         #expect(rendered("{{contains \"abc\" \"b\"}}", .confd) == "true")
         #expect(rendered("{{parseBool \"\"}}") == "false")
-        #expect(rendered("{{parseBool \"\"}}", .confd).contains("neither true nor false"))
+        #expect(rendered("{{parseBool \"\"}}", .confd).contains("not a valid boolean"))
         #expect(rendered("{{regexReplaceAll \"b\" \"x\" \"abc\"}}") == "axc")
         #expect(rendered("{{regexReplaceAll \"b\" \"abc\" \"x\"}}", .confd) == "axc")
         #expect(rendered("{{trimPrefix \"a\" \"abc\"}}") == "bc")
         #expect(rendered("{{trimPrefix \"abc\" \"a\"}}", .confd) == "bc")
     }
 
-    @Test("functions that newer builds of confd have")
+    @Test("the functions of newer confd builds are supported")
     func confdExtras() {
         let cases = [
             "default \"d\" \"\"": "d", "toJson (dict \"a\" 1)": "{\"a\":1}",
@@ -130,7 +130,7 @@ struct DialectTests {
     }
 
     @Test(
-        "values of strangers can't leave their quotation marks",
+        "an untrusted value cannot escape from the quoting functions' quotes",
         arguments: ConfigurationTemplate.Dialect.allCases)
     func quoting(dialect: ConfigurationTemplate.Dialect) {
         let cases = [
@@ -143,6 +143,6 @@ struct DialectTests {
             #expect(rendered("{{\(call)}}", dialect) == result, "\(call)")
         }
         #expect(rendered("{{quoteNginx \"a$b\"}}", dialect).contains("replace it first"))
-        #expect(rendered("{{quoteShell \"\\x00\"}}", dialect).contains("zero byte"))
+        #expect(rendered("{{quoteShell \"\\x00\"}}", dialect).contains("NUL byte"))
     }
 }

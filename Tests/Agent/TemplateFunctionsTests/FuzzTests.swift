@@ -4,7 +4,7 @@ import Testing
 
 @testable import TemplateFunctions
 
-@Suite("Any call has a result or a reason")
+@Suite("Fuzzing of template functions")
 struct FuzzTests {
     private static let arguments = [
         "\"\"", "\"a\"", "\"app/json\"", "\"/app/*\"", "\"web\"", "\"a,b=c;d\"", "\"[a-z]+(x*)?\"",
@@ -13,7 +13,7 @@ struct FuzzTests {
         "-9223372036854775808", "1.5", "1e300", "true", "nil", "$l", "$m", "$s", "$t", "$p",
     ]
 
-    /// Calls of functions, each handing its result on to the next.
+    /// A random pipeline of function calls.
     private static func pipeline(_ names: [String], _ random: inout Seeded) -> String {
         let calls = (0..<Int.random(in: 1...3, using: &random)).map { _ in
             let count = Int.random(in: 0...3, using: &random)
@@ -23,7 +23,9 @@ struct FuzzTests {
         return calls.joined(separator: " | ")
     }
 
-    @Test("functions with any arguments", arguments: ConfigurationTemplate.Dialect.allCases, 1...4)
+    @Test(
+        "functions with random arguments return a result or an error",
+        arguments: ConfigurationTemplate.Dialect.allCases, 1...4)
     func calls(dialect: ConfigurationTemplate.Dialect, seed: UInt64) throws {
         let data = try SampleFiles.data(dialect)
         let names = dialect.vocabulary.names.sorted()

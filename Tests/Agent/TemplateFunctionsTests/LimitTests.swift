@@ -4,7 +4,7 @@ import Testing
 
 @testable import TemplateFunctions
 
-@Suite("No call can hang or exhaust the caller")
+@Suite("Resource limits of template functions")
 struct LimitTests {
     private func expectLimit(_ text: String, steps: Int = 100_000) {
         var limits = RenderLimits()
@@ -15,27 +15,29 @@ struct LimitTests {
             let template = try ConfigurationTemplate(
                 Array(text.utf8), name: "t", dialect: .consulTemplate)
             _ = try template.render(with: SampleData(), limits: limits)
-            Issue.record("it came to an end: \(text)")
+            Issue.record("no limit was reached: \(text)")
         } catch {
             #expect(error.kind == .limit, "\(error)")
         }
     }
 
-    @Test("expressions that others take forever for")
+    @Test("patterns with catastrophic backtracking finish, and oversized ones are rejected")
     func expressions() {
         let text = String(repeating: "a", count: 5_000) + "b"
         for expression in ["(a+)+$", "(a|aa)+$", "(a*)*c", "(.*)*x", "(a?){50}a{50}$"] {
             #expect(rendered("{{regexMatch `\(expression)` `\(text)`}}") == "false")
         }
         #expect(
-            rendered("{{regexMatch `((a{100}){100}){100}` ``}}").contains("count to 1000 at most"))
+            rendered("{{regexMatch `((a{100}){100}){100}` ``}}").contains(
+                "multiply to more than 1000"))
         #expect(
-            rendered("{{regexMatch (sprig_repeat 101 `(a?)`) ``}}").contains("100 groups at most"))
+            rendered("{{regexMatch (sprig_repeat 101 `(a?)`) ``}}").contains(
+                "more than 100 capture groups"))
         expectLimit("{{$e := sprig_repeat 30000 `a`}}{{regexMatch $e ``}}")
         expectLimit("{{$e := sprig_repeat 900 `\\w`}}{{range 1000}}{{regexMatch $e `a`}}{{end}}")
     }
 
-    @Test("texts that grow")
+    @Test("functions that build large strings stop at the size limit")
     func texts() {
         expectLimit("{{sprig_repeat 9223372036854775807 `ab`}}")
         expectLimit("{{$x := `ab`}}{{range 60}}{{$x = replaceAll `` $x $x}}{{end}}")
@@ -46,7 +48,7 @@ struct LimitTests {
         expectLimit("{{range 30000}}{{writeToFile `/a` `` `` `0644` `0123456789`}}{{end}}")
     }
 
-    @Test("lists, maps and numbers that grow")
+    @Test("functions that build large lists, maps or ranges stop at a limit")
     func values() {
         expectLimit("{{range loop 1 9223372036854775807}}{{end}}")
         expectLimit("{{sprig_until 9223372036854775807}}")
@@ -64,7 +66,7 @@ struct LimitTests {
             entries + "{{parseYAML (print `[&a {` $m `}` (sprig_repeat 500 `, {<<: *a}`) `]`)}}")
     }
 
-    @Test("the deepest values and expressions fit on a small stack")
+    @Test("the most deeply nested values and patterns fit on a small stack")
     func stack() {
         let depth = Meter.maxValueDepth - 1
         let list = String(repeating: "[", count: depth) + String(repeating: "]", count: depth)
@@ -79,7 +81,7 @@ struct LimitTests {
             "sprig_deepEqual (parseJSON `\(map)`) (parseJSON `\(map)`)",
             "regexMatch `\(groups)` `a`",
         ]
-        // An optimised build needs a fraction of it; threads usually have eight megabytes.
+        // An optimized build needs a fraction of this; threads usually have eight megabytes.
         let thread = Thread {
             for call in calls {
                 let result = rendered("{{\(call)}}")
@@ -91,7 +93,7 @@ struct LimitTests {
         while !thread.isFinished { usleep(1_000) }
     }
 
-    @Test("one part of a long text is found at once")
+    @Test("substring search handles a worst-case input in linear time")
     func find() {
         let text = Array(repeating: UInt8(ascii: "a"), count: 200_000)
         let part = Array(repeating: UInt8(ascii: "a"), count: 100_000) + [UInt8(ascii: "b")]

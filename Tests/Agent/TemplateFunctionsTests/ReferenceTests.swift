@@ -4,8 +4,9 @@ import Testing
 
 @testable import TemplateFunctions
 
-/// Compares with what Go's own packages made of the same calls (`Tests/Agent/GoTemplateTests/Reference`).
-@Suite("Functions give what Go's packages give")
+/// Compares with the recorded results of Go's packages for the same calls
+/// (`Tests/Agent/GoTemplateTests/Reference`).
+@Suite("Functions compared with Go's packages")
 struct ReferenceTests {
     struct Case: Decodable {
         var template: String
@@ -26,7 +27,8 @@ struct ReferenceTests {
         }
     }
 
-    @Test("the same bytes, or a refusal as well", arguments: files.sorted())
+    @Test(
+        "each call returns the same bytes as in Go, or fails as it does", arguments: files.sorted())
     func reference(file: String) throws {
         let data = try Data(contentsOf: Self.folder.appending(path: file))
         let cases = try JSONDecoder().decode([Case].self, from: data)

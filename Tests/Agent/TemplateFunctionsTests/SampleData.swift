@@ -2,7 +2,7 @@ import Foundation
 
 @testable import TemplateFunctions
 
-/// Everything that templates ask for, as plain values.
+/// An in-memory data source for templates.
 struct SampleData: TemplateData {
     var pairs: [StoredPair] = []
     var instances: [ServiceInstance] = []

@@ -2,7 +2,7 @@ import Foundation
 
 @testable import TemplateFunctions
 
-/// The samples' own data, as the two tools had it.
+/// The data with which consul-template and confd rendered the samples.
 enum SampleFiles {
     static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Samples")
@@ -14,7 +14,8 @@ enum SampleFiles {
             Contents.self, from: try Data(contentsOf: folder.appending(path: file)))
     }
 
-    /// A member's name as Swift has it: `CheckID` is `checkID`, `left_delimiter` is `leftDelimiter`.
+    /// Converts a JSON property name to Swift's style: `CheckID` is `checkID`, and `left_delimiter`
+    /// is `leftDelimiter`.
     private struct Name: CodingKey {
         let stringValue: String
         var intValue: Int? { nil }
@@ -56,7 +57,7 @@ enum SampleFiles {
         }
     }
 
-    /// What Consul's API tells.
+    /// The responses of Consul's API.
     private struct Catalog: Decodable {
         struct Pair: Decodable {
             var key: String

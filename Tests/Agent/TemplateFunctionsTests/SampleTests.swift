@@ -4,9 +4,8 @@ import Testing
 
 @testable import TemplateFunctions
 
-/// Compares with what consul-template and confd themselves made of templates; `Samples/README.md` says
-/// how.
-@Suite("Templates render as their own tools render them")
+/// Compares with the recorded output of consul-template and confd; see `Samples/README.md`.
+@Suite("Templates compared with consul-template and confd")
 struct SampleTests {
     struct Sample: Decodable {
         struct Settings: Decodable {
@@ -21,7 +20,7 @@ struct SampleTests {
         var error: String?
     }
 
-    /// What a sample comes to, in the words of its tool.
+    /// A sample's output, or its error in the original tool's format.
     private func result(
         _ sample: Sample, _ dialect: ConfigurationTemplate.Dialect, _ data: any TemplateData
     ) -> String {
@@ -43,7 +42,7 @@ struct SampleTests {
             switch dialect {
             case .consulTemplate: return "FILE: \(step): \(error.message)"
             case .confd:
-                // Its log takes the message for a format.
+                // confd logs the message as a format string.
                 var formatter = Formatter(maxBytes: 10_000)
                 formatter.format(Array(error.message.utf8), [])
                 let message = String(decoding: formatter.bytes, as: UTF8.self)
@@ -52,7 +51,8 @@ struct SampleTests {
         }
     }
 
-    /// Why a function fails is said in our own words, unless it is one of Go's.
+    /// Removes the reason of a failed call, which Martlet words itself except for Go's built-in
+    /// functions.
     private func withoutReason(_ error: String) -> String {
         let start = "error calling "
         guard let call = error.range(of: start),
@@ -62,12 +62,14 @@ struct SampleTests {
         return String(error[...colon])
     }
 
-    /// Where the tools fail, and waiting is better.
+    /// The samples for which the original tools fail, and Martlet waits instead.
     private static let waitsInstead: Set<String> = [
         "file-missing", "get-missing", "getv-missing", "safe-ls-none-waits",
     ]
 
-    @Test("all samples", arguments: ConfigurationTemplate.Dialect.allCases)
+    @Test(
+        "every sample renders as in the original tool",
+        arguments: ConfigurationTemplate.Dialect.allCases)
     func samples(dialect: ConfigurationTemplate.Dialect) throws {
         let data = try SampleFiles.data(dialect)
         let samples: [Sample] = try SampleFiles.read("\(dialect.rawValue).cases.json")
@@ -81,7 +83,7 @@ struct SampleTests {
                 #expect(result == "deep\n")
                 #expect(self.result(sample, dialect, UnknownData()).hasPrefix("WAITING"))
             } else if sample.name == "plugin-fails" {
-                #expect(result.contains("function \"plugin\" not defined: templates don't run"))
+                #expect(result.contains("function \"plugin\" not defined: templates cannot run"))
             } else if let output = sample.output {
                 #expect(
                     Array(result.utf8) == Array(output.utf8),

@@ -2,7 +2,7 @@ import Testing
 
 @testable import TemplateFunctions
 
-@Suite("Templates choose among a service's instances")
+@Suite("Service functions in templates")
 struct ServiceTests {
     private let data: SampleData = {
         var data = SampleData()
@@ -24,7 +24,7 @@ struct ServiceTests {
         rendered("{{range service \(query)}}{{.ID}} {{end}}", with: data)
     }
 
-    @Test("by tag, state and node")
+    @Test("a service query filters by tag and state, and lists a near node first")
     func queries() {
         #expect(ids("\"web\"") == "w3 ")
         #expect(ids("\"web|any\"") == "w2 w1 w3 ")
@@ -33,13 +33,13 @@ struct ServiceTests {
         #expect(ids("\"b.web@dc1|any\"") == "w3 ")
         #expect(ids("\"web~n2|any\"") == "w1 w3 w2 ")
         #expect(ids("\"web~_agent|any\"") == "w2 w1 w3 ")
-        #expect(ids("\"web@dc9\"").contains("there is no datacenter dc9"))
+        #expect(ids("\"web@dc9\"").contains("unknown datacenter dc9"))
         #expect(
-            ids("\"web|fine\"").contains("there are any, passing, warning, critical, maintenance"))
-        #expect(ids("\"a b\"").contains("names no service"))
+            ids("\"web|fine\"").contains("use any, passing, warning, critical, maintenance"))
+        #expect(ids("\"a b\"").contains("is not a valid service query"))
     }
 
-    @Test("into groups")
+    @Test("byTag, byPort and byMeta group instances")
     func groups() {
         func groups(_ call: String) -> String {
             rendered(
@@ -51,7 +51,7 @@ struct ServiceTests {
         #expect(groups("byTag \"x\"") == "")
     }
 
-    @Test("what an instance and a node say of themselves")
+    @Test("instances and nodes have consul-template's fields")
     func fields() {
         func first(_ text: String) -> String {
             rendered("{{with index (service \"web|any\") 2}}\(text){{end}}", with: data)

@@ -2,7 +2,7 @@ import Testing
 
 @testable import TemplateFunctions
 
-@Suite("Templates read the store and wait for it")
+@Suite("Key functions in templates")
 struct StoreTests {
     private let data: SampleData = {
         var data = SampleData()
@@ -22,7 +22,7 @@ struct StoreTests {
         }
     }
 
-    @Test("consul-template's keys may have a slash in front and the datacenter behind")
+    @Test("consul-template keys may have a leading slash and a datacenter suffix")
     func consulKeys() {
         check(
             [
@@ -32,11 +32,13 @@ struct StoreTests {
             ], .consulTemplate)
         #expect(
             rendered("{{key \"a@dc2\"}}", with: data).hasSuffix(
-                "error calling key: there is no datacenter dc2, only dc1; remove @dc2"))
-        #expect(rendered("{{key \"a?ns=x\"}}", with: data).contains("a ? ends a key's name"))
+                "error calling key: unknown datacenter dc2; this is dc1, so remove @dc2"))
+        #expect(
+            rendered("{{key \"a?ns=x\"}}", with: data).contains("options after ? are not supported")
+        )
     }
 
-    @Test("confd's keys always have a slash in front")
+    @Test("confd keys must have a leading slash")
     func confdKeys() {
         check(
             [
@@ -47,17 +49,17 @@ struct StoreTests {
                 "getvs \"a/*\"": "[]", "getvs \"/a/[!b]\"": "[1]", "getvs \"/a/[^b]\"": "[]",
             ], .confd)
         #expect(rendered("{{getv \"a/b\"}}", .confd, with: data).contains("write /a/b"))
-        #expect(rendered("{{gets \"/[\"}}", .confd, with: data).contains("a [ needs its ]"))
+        #expect(rendered("{{gets \"/[\"}}", .confd, with: data).contains("close each [ with ]"))
     }
 
-    @Test("what isn't there is waited for, each with its reason")
+    @Test("a missing key or file makes the template wait, with a reason for each")
     func waiting() {
         #expect(
             rendered(
                 "{{key \"no\"}}{{file \"/no\"}}{{safeTree \"b\"}}{{safeLs \"top\"}}", with: data)
                     == """
                     waiting for key "no": the store has no key no
-                    waiting for file "/no": there is no file /no
+                    waiting for file "/no": the file /no does not exist
                     waiting for safeTree "b": the keys under b: there are none
                     waiting for safeLs "top": the keys under top: there are none
                     """)
@@ -68,7 +70,7 @@ struct StoreTests {
                 """)
     }
 
-    @Test("nothing is taken for empty before it has been fetched")
+    @Test("data that has not been fetched is never treated as empty")
     func notFetched() {
         let calls = [
             "key \"a\"", "keyExists \"a\"", "keyOrDefault \"a\" \"b\"", "ls \"a\"", "tree \"a\"",
@@ -92,10 +94,11 @@ struct StoreTests {
         }
         #expect(
             rendered("{{lookupIP \"a\"}}", .confd, with: UnknownData()).hasSuffix(
-                "names of hosts aren't looked up here; write addresses into the store"))
+                "this DNS lookup is not supported; use service, or keep the addresses in the store")
+        )
     }
 
-    @Test("the calls say beforehand what a template will ask for")
+    @Test("a template's calls show which data it reads before it is rendered")
     func calls() throws {
         let text = "{{key \"a\"}}{{range service \"web\" \"any\"}}{{key .Name}}{{end}}"
         let template = try ConfigurationTemplate(

@@ -2,9 +2,9 @@ import Testing
 
 @testable import TemplateFunctions
 
-@Suite("Templates ask for the machine's files, times and addresses")
+@Suite("File, time and network functions in templates")
 struct SystemTests {
-    @Test("files that a template writes are handed to the caller")
+    @Test("files from writeToFile are returned to the caller")
     func files() throws {
         let text = """
             {{"x" | writeToFile "/a" "" "" "0644"}}{{"y" | writeToFile "/b" "u" "g" "600" "append,newline"}}.
@@ -12,7 +12,7 @@ struct SystemTests {
         let template = try ConfigurationTemplate(
             Array(text.utf8), name: "t", dialect: .consulTemplate)
         guard case .complete(let output, let files) = try template.render(with: SampleData()) else {
-            Issue.record("the template waits")
+            Issue.record("the template is waiting")
             return
         }
         #expect(output == Array(".".utf8))
@@ -29,7 +29,7 @@ struct SystemTests {
             rendered("{{writeToFile \"/a\" \"\" \"\" \"rw\" \"x\"}}").contains("as in chmod: 0644"))
     }
 
-    @Test("times, in UTC and local")
+    @Test("times are formatted in UTC and in the local zone")
     func times() {
         var data = SampleData()
         data.now = Moment(seconds: 1_709_247_599, offsetSeconds: -3_600, zone: "XYZ")
@@ -48,7 +48,7 @@ struct SystemTests {
         #expect(text("(datetime.AddDate -2000 0 0).Format \"2006-01-02\"") == "0024-02-29")
     }
 
-    @Test("the machine's addresses")
+    @Test("sockaddr filters, sorts and formats the interface addresses")
     func addresses() {
         let cases = [
             "GetPrivateIP": "10.1.2.3", "GetPublicIP": "93.184.216.34",
@@ -70,7 +70,7 @@ struct SystemTests {
             rendered("{{sockaddr \"GetNothing\"}}").contains("function \"GetNothing\" not defined"))
     }
 
-    @Test("hosts and servers that the caller has looked up")
+    @Test("the lookup functions return the data source's sorted DNS records")
     func names() {
         #expect(rendered("{{lookupIPV4 \"two.example.com\"}}", .confd) == "[192.0.2.1 192.0.2.2]")
         #expect(rendered("{{lookupIPV6 \"two.example.com\"}}", .confd) == "[2001:db8::1]")

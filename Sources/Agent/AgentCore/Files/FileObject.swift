@@ -150,7 +150,9 @@ package struct FileObject {
                 remedy: "write it as 10s or 1m30s")
         }
         guard duration >= least else {
-            throw FileFault(line: node.line, cause: "\(name) must be at least \(least)")
+            throw FileFault(
+                line: node.line,
+                cause: "\(name) must be at least \(GoDuration.text(rounding: least))")
         }
         return duration
     }

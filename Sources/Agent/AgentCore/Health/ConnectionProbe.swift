@@ -3,6 +3,7 @@ import KVDiscovery
 import NIOCore
 import NIOPosix
 import SecureTransport
+import Settings
 
 /// The TCP check, and the connection setup that other probes share.
 enum ConnectionProbe {
@@ -81,7 +82,9 @@ enum ProbeFailure {
     /// The check's timeout has passed.
     struct TimedOut: Error {}
 
-    static func noAnswer(_ timeout: Duration) -> String { "no response within \(timeout)" }
+    static func noAnswer(_ timeout: Duration) -> String {
+        "no response within \(GoDuration.text(rounding: timeout))"
+    }
 
     static func text(_ error: any Error, _ timeout: Duration) -> String {
         switch error {

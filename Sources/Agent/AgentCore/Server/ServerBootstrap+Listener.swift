@@ -4,8 +4,8 @@ import NIOPosix
 extension ServerBootstrap {
     /// A listener whose connections count against the clients' budget; see `AcceptGate`.
     ///
-    /// It also pauses while the process is out of file descriptors. By default, a failed accept ends
-    /// the sequence of connections for good.
+    /// It also pauses while the process is out of file descriptors. By default, a failed accept
+    /// ends the sequence of connections for good.
     static func listener(
         on eventLoops: any EventLoopGroup, _ budget: ClientBudget, descriptorsEach: Int = 1,
         overflowSlots: Int = 4

@@ -74,7 +74,7 @@ extension ServiceDefinition {
         }
     }
 
-    /// Consul allows any ID. One that cannot be part of a key is percent-encoded.
+    /// Consul allows any ID. An ID that cannot be part of a key is percent-encoded.
     private static func storedID(_ id: String) -> String {
         guard InstanceKeys.fault(inName: id) != nil else { return id }
         return id.unicodeScalars.map { scalar -> String in

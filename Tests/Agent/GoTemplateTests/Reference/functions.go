@@ -22,7 +22,7 @@ func parse(unmarshal func([]byte, any) error) func(string) (any, error) {
 	}
 }
 
-// What Go's own packages and the usual ones for YAML, TOML and sprig give to consul-template.
+// The consul-template functions that come from Go's standard library, go-yaml, TOML and sprig.
 func toolFunctions() template.FuncMap {
 	now := time.Date(2006, 1, 2, 15, 4, 5, 123400000, time.UTC)
 	all := template.FuncMap{

@@ -7,7 +7,7 @@ import (
 	"text/template"
 )
 
-// Service is something with fields and methods.
+// Service is a struct with fields and methods.
 type Service struct {
 	Name string
 	Port int
@@ -18,7 +18,7 @@ type Service struct {
 // Address is a method without arguments.
 func (s *Service) Address() string { return fmt.Sprintf("%s:%d", s.Name, s.Port) }
 
-// Join is a method with some.
+// Join is a variadic method.
 func (s *Service) Join(separator string, parts ...string) string {
 	return s.Name + separator + strings.Join(parts, separator)
 }

@@ -1,8 +1,8 @@
-// Renders the templates of case files with Go's own text/template, and writes what came out into the
-// same files. The tests compare Martlet's renderer and its functions with it, and don't need Go
-// themselves.
+// Renders the templates of the case files with Go's text/template, and records the results in the
+// same files. The tests compare Martlet's renderer and functions with those results, and do not
+// need Go.
 //
-// To write the results anew on Debian:
+// To regenerate the results on Debian:
 //
 //	apt-get install golang-github-masterminds-sprig-dev golang-gopkg-yaml.v2-dev \
 //	    golang-github-burntsushi-toml-dev
@@ -21,7 +21,7 @@ import (
 	"text/template"
 )
 
-// Case is a template with what Go makes of it.
+// Case is a template with its result in Go.
 type Case struct {
 	Template   string   `json:"template"`
 	Delimiters []string `json:"delimiters,omitempty"`
@@ -30,7 +30,7 @@ type Case struct {
 	Error      string   `json:"error,omitempty"`
 }
 
-// set is what the cases of a folder are rendered with.
+// set is the data and functions with which the cases of a directory are rendered.
 type set struct {
 	name, missingKey string
 	functions        template.FuncMap

@@ -9,7 +9,7 @@ struct CatalogIndex {
     enum Topic: Hashable, Sendable {
         case service(String)
         case node(String)
-        /// Which instances and nodes exist, regardless of their health.
+        /// The set of instances and nodes, regardless of their health.
         case registrations
         case everything
     }

@@ -96,7 +96,7 @@ struct AgentRoutes: Sendable {
     typealias Edit =
         @Sendable (inout Registrations, [ServiceDefinition]) throws(ConsulError) -> Void
 
-    /// The change that a request asks for; nil if the path is none of these routes.
+    /// The change that a request makes; nil if the path is none of these routes.
     func edit(_ path: String, _ request: ConsulRequest) throws(ConsulError) -> Edit? {
         let routes = ["service/register", "check/register", "maintenance"]
         let routesWithID = ["service/deregister/", "check/deregister/", "service/maintenance/"]
