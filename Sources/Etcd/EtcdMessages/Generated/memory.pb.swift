@@ -8,7 +8,7 @@
 // For information on using the generated types, please see the documentation:
 //   https://github.com/apple/swift-protobuf/
 
-/// What Martlet remembers beside the keys: docs/guides/configuration.md says what for.
+/// Change history, confirmed commits, last wills and validation: see docs/guides/configuration.md.
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
