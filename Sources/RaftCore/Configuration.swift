@@ -1,37 +1,37 @@
-/// Who takes part in consensus.
+/// The members that participate in consensus.
 ///
-/// Voters form quorums; learners receive the log and count for nothing (thesis 4.2.1).
+/// Voters form quorums. Learners receive the log, but are not part of any quorum (thesis 4.2.1).
 public struct Configuration: Equatable, Sendable {
-    /// Voting members, ascending.
+    /// The voters, in ascending order.
     public private(set) var voters: [MemberID]
-    /// Members that only follow, ascending, disjoint from the voters.
+    /// The learners, in ascending order. No learner is also a voter.
     public private(set) var learners: [MemberID]
-    /// Voters and learners, ascending.
+    /// The voters and learners, in ascending order.
     public private(set) var members: [MemberID]
 
-    /// Creates a configuration; the order of the arguments doesn't matter.
+    /// Creates a configuration from member IDs in any order.
     public init(voters: [MemberID], learners: [MemberID] = []) {
         self.voters = voters.sorted()
         self.learners = learners.sorted()
         self.members = (voters + learners).sorted()
         precondition(
             zip(members, members.dropFirst()).allSatisfy { $0 < $1 },
-            "a member stands twice in a configuration")
+            "a configuration must not contain a member twice")
     }
 
-    /// Whether the member's vote and acknowledgements count.
+    /// Whether the member's vote and acknowledgements count towards a quorum.
     public func isVoter(_ member: MemberID) -> Bool { voters.contains(member) }
 
-    /// Whether the member belongs to the cluster at all.
+    /// Whether the member is a voter or a learner.
     public func contains(_ member: MemberID) -> Bool {
         voters.contains(member) || learners.contains(member)
     }
 
-    /// The least number of voters of which any two sets intersect.
+    /// The size of a majority of the voters. Any two sets of this size intersect.
     public var quorumSize: Int { voters.count / 2 + 1 }
 
-    /// Whether every quorum of this configuration meets every quorum of the other: true when
-    /// they differ by at most one voter (thesis 4.1).
+    /// Whether the configurations differ by at most one voter, so that every quorum of one
+    /// intersects every quorum of the other (thesis 4.1).
     func isOneStep(from other: Configuration) -> Bool {
         let added = voters.filter { !other.voters.contains($0) }.count
         let removed = other.voters.filter { !voters.contains($0) }.count
@@ -40,7 +40,8 @@ public struct Configuration: Equatable, Sendable {
 
     /// The largest index that a quorum of voters has reached.
     func quorumIndex(_ reached: (MemberID) -> LogIndex) -> LogIndex {
-        // Each against each: voters are few, and a list to sort would be made anew for each answer.
+        // Compare all pairs: there are few voters, and sorting would allocate an array for each
+        // response.
         var largest: LogIndex = 0
         for voter in voters {
             let index = reached(voter)
@@ -57,11 +58,11 @@ public struct Configuration: Equatable, Sendable {
     }
 }
 
-/// A configuration and the entry that brought it.
+/// A configuration and the index of its log entry.
 public struct ConfigurationEntry: Equatable, Sendable {
-    /// Index of the entry; zero for the configuration the cluster was created with.
+    /// The index of the entry, or zero for the cluster's initial configuration.
     public var index: LogIndex
-    /// What it says.
+    /// The configuration that the entry contains.
     public var configuration: Configuration
 
     /// Creates a configuration entry.

@@ -1,10 +1,15 @@
-/// Which part of the log is on disk while writes are under way.
+/// Tracks how much of the log is durable while writes are in flight.
 ///
-/// A race this exists for (asynchronous ABA): 1. entry 5 of term 2 is written under token 1;
-/// 2. a leader of term 3 has it truncated and replaced under token 2; 3. a leader of term 4 brings
-/// the term-2 entry back under token 3; 4. token 1 completes. The log in memory holds the very
-/// entry that token 1 wrote, yet after a crash the disk may show term 3's. So a truncation lowers
-/// what every write under way may claim, and no comparison of terms is needed.
+/// It prevents this ABA race:
+///
+/// 1. Entry 5 of term 2 is written with token 1.
+/// 2. A leader of term 3 truncates and replaces it, with token 2.
+/// 3. A leader of term 4 restores the entry of term 2, with token 3.
+/// 4. Token 1 completes. The in-memory log has the entry that token 1 wrote, but after a crash the
+///    disk may have the entry of term 3.
+///
+/// A truncation therefore lowers the index that each write in flight makes durable, and no
+/// comparison of terms is needed.
 struct DurabilityQueue: Equatable, Sendable {
     private struct Write: Equatable, Sendable {
         var token: UInt64
@@ -12,30 +17,31 @@ struct DurabilityQueue: Equatable, Sendable {
     }
     private var writes: [Write] = []
     private(set) var nextToken: UInt64 = 1
-    /// Everything up to here is on disk and isn't about to be truncated.
+    /// The last index that is durable and that no pending write truncates.
     private(set) var durableIndex: LogIndex
-    /// Everything up to here was handed to the disk.
+    /// The last index that was submitted to the disk.
     private(set) var handedIndex: LogIndex
     private(set) var completedToken: UInt64 = 0
-    /// The write that carries the newest term and vote.
+    /// The token of the write that carries the newest term and vote.
     private var hardStateToken: UInt64 = 0
 
-    /// The token of the write that recovery itself makes.
+    /// The token of the write that recovery makes.
     static let recoveryToken: UInt64 = 1
 
-    /// A log that ends at `lastIndex`, of which the part behind `durableIndex`, and the newest term
-    /// and vote, are being written once more.
+    /// Creates the queue for a recovered log that ends at `lastIndex`. Recovery is rewriting the
+    /// entries after `durableIndex`, and the newest term and vote.
     init(durableIndex: LogIndex, lastIndex: LogIndex) {
         self.durableIndex = durableIndex
         self.handedIndex = durableIndex
         let token = begin(lastIndex: lastIndex, carriesHardState: true)
-        precondition(token == Self.recoveryToken, "recovery makes the first write")
+        precondition(token == Self.recoveryToken, "the recovery write must be the first write")
     }
 
     var isIdle: Bool { writes.isEmpty }
     var isHardStateDurable: Bool { hardStateToken <= completedToken }
 
-    /// Notes that the log now ends at `index`. True if the disk must be told.
+    /// Records that the log now ends at `index`. Returns whether the truncation must be written to
+    /// disk.
     mutating func truncate(to index: LogIndex) -> Bool {
         for position in writes.indices {
             writes[position].lastIndex = min(writes[position].lastIndex, index)
@@ -46,14 +52,14 @@ struct DurabilityQueue: Equatable, Sendable {
         return true
     }
 
-    /// Notes that a snapshot replaces the whole log.
+    /// Records that a snapshot replaces the whole log.
     mutating func reset(to index: LogIndex) {
         for position in writes.indices { writes[position].lastIndex = 0 }
         durableIndex = 0
         handedIndex = index
     }
 
-    /// Registers a write that takes the log up to `lastIndex` and returns its token.
+    /// Registers a write that extends the log to `lastIndex`, and returns its token.
     mutating func begin(lastIndex: LogIndex, carriesHardState: Bool) -> UInt64 {
         let token = nextToken
         nextToken += 1
@@ -63,9 +69,9 @@ struct DurabilityQueue: Equatable, Sendable {
         return token
     }
 
-    /// Notes that a write and all before it completed.
+    /// Records that a write and all earlier writes have completed.
     mutating func complete(token: UInt64) {
-        precondition(token < nextToken, "a write completed that was never begun")
+        precondition(token < nextToken, "a write completed that was never started")
         guard token > completedToken else { return }
         completedToken = token
         let done = writes.prefix { $0.token <= token }

@@ -1,31 +1,31 @@
-/// What the shell shall do. Effects of one flush are carried out in order; a `persist` may run
-/// while later ones do.
+/// An action that the shell must perform. The effects of one flush are executed in order, but a
+/// `persist` may still be running while later ones execute.
 public enum Effect: Equatable, Sendable {
-    /// Put records on disk and report `persisted` with the token.
+    /// Write records to disk, then report `persisted` with the token.
     case persist(Persist)
-    /// Hand a message to the network. Loss, delay, repetition and reordering are tolerated.
+    /// Send a message. Loss, delay, duplication and reordering are tolerated.
     case send(Message)
-    /// Every entry up to here is committed: apply them.
+    /// Apply the entries up to this index, which are committed.
     case commit(through: LogIndex)
-    /// A read batch may be answered once the member has applied this index.
+    /// A read batch may be served once the member has applied this index.
     case readReady(context: UInt64, index: LogIndex)
-    /// A read batch can't be answered now; ask again when a leader is known.
+    /// A read batch cannot be served now. Retry it when a leader is known.
     case readFailed(context: UInt64)
-    /// Bring back the bytes of these entries for an append to the peer, then report `logRead`.
+    /// Read these entries from disk for an append to the peer, then report `logRead`.
     case readLog(for: MemberID, range: ClosedRange<LogIndex>)
-    /// The peer is behind the log: stream the newest snapshot, then report `snapshotSent`.
+    /// The peer needs compacted entries. Stream the newest snapshot, then report `snapshotSent`.
     case sendSnapshot(to: MemberID)
-    /// A peer needs a snapshot, and there is none yet: write one.
+    /// Write a snapshot, because a peer needs one and none exists yet.
     case wantSnapshot
-    /// Replace the applied state by the snapshot that was just received.
+    /// Replace the applied state with the snapshot that was just received.
     case restoreSnapshot(SnapshotMark)
-    /// This member leads; its first entry is a no-op at this index.
+    /// This member has become the leader. Its first entry is a no-op at this index.
     case becameLeader(term: Term, noOpIndex: LogIndex)
-    /// Another member leads, or nobody is known to.
+    /// Another member is the leader, or the leader is unknown.
     case following(leader: MemberID?, term: Term)
-    /// The leader's log holds another history under the same index and term: stop.
+    /// The leader's log has a different history at the same index and term. The member must stop.
     case diverged(index: LogIndex, leader: MemberID)
-    /// The member sent what none that keeps to the protocol sends; nothing came of it.
+    /// The peer sent a message that violates the protocol. The message was ignored.
     case peerFault(MemberID, reason: String)
 }
 
@@ -33,48 +33,48 @@ public enum Effect: Equatable, Sendable {
 ///
 /// The records take effect in the order of the fields. Persists complete in the order of tokens.
 public struct Persist: Equatable, Sendable {
-    /// Names this write in the `persisted` event.
+    /// Identifies this write in the `persisted` event.
     public var token: UInt64
-    /// Replaces the whole log by a snapshot that is already durable in its own file.
+    /// Replaces the whole log with a snapshot that is already durable in its own file.
     public var reset: SnapshotMark?
-    /// Drops the entries behind this index that earlier writes put there.
+    /// Removes the previously written entries after this index.
     public var truncation: LogIndex?
     /// Appends these entries.
     public var entries: ClosedRange<LogIndex>?
-    /// Records term and vote.
+    /// Records the term and vote.
     public var hardState: HardState?
-    /// Messages that may leave only when all of the above is on disk.
+    /// The messages that may be sent only after this write is durable.
     public var thenSend: [Message]
 }
 
-/// What the shell tells a member.
+/// An input from the shell to the Raft state machine.
 public enum Event: Equatable, Sendable {
-    /// Time has passed; due deadlines act.
+    /// Time has passed, and deadlines may be due.
     case timer
     /// A message arrived.
     case receive(Message)
-    /// The write with this token, and every one before it, is on disk.
+    /// The write with this token and all earlier writes are durable.
     case persisted(token: UInt64)
-    /// The bytes asked for by `readLog` are at hand until the next flush.
+    /// The entries requested by `readLog` are available until the next flush.
     case logRead(for: MemberID, range: ClosedRange<LogIndex>)
-    /// The link to a peer is up; what was in flight before is lost.
+    /// The link to a peer is up. Messages that were in flight before are lost.
     case peerConnected(MemberID)
     /// The link to a peer is down.
     case peerDisconnected(MemberID)
-    /// The leader's process is gone: its link broke and a reconnect was refused.
+    /// The leader's process has exited: its link broke and a reconnect was refused.
     case leaderProcessGone(leader: MemberID, term: Term)
-    /// A streamed snapshot ended, well or badly.
+    /// A snapshot transfer has succeeded or failed.
     case snapshotSent(to: MemberID, succeeded: Bool)
     /// A snapshot from this leader is complete and durable in its own file.
     case snapshotReceived(SnapshotMark, from: MemberID, term: Term)
     /// A snapshot of the member's own state is durable.
     case snapshotWritten(SnapshotMark)
-    /// Hand leadership to this voter, or to the best one (thesis 3.10).
+    /// Transfer leadership to this voter, or to the most suitable one (thesis 3.10).
     case transferLeadership(to: MemberID?)
-    /// Whether somebody here waits for commits (a forwarded write, a watcher).
+    /// Whether this member needs commits promptly, for a forwarded write or a watcher.
     case commitInterest(Bool)
-    /// When this member campaigns, compared with the other voters.
+    /// Sets how early this member campaigns, relative to the other voters.
     case campaignOrder(Raft.CampaignOrder)
-    /// The cluster was superseded. From now on the member takes no part in consensus.
+    /// The cluster was superseded. The member stops participating in consensus.
     case withdraw
 }

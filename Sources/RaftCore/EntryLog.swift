@@ -1,10 +1,10 @@
-/// What consensus knows about an entry: everything but its bytes.
+/// The part of an entry that consensus needs: everything except its payload.
 public struct EntryMetadata: Equatable, Sendable {
-    /// Term in which a leader created the entry.
+    /// The term in which a leader created the entry.
     public var term: Term
-    /// Digest of its bytes.
+    /// The digest of the payload.
     public var digest: UInt64
-    /// Number of its bytes.
+    /// The size of the payload.
     public var byteCount: UInt32
 
     /// Creates the metadata of an entry.
@@ -17,7 +17,7 @@ public struct EntryMetadata: Equatable, Sendable {
 
 /// Extends the hash chain by one entry.
 ///
-/// Multiply-and-fold over 64 bits: made to notice divergence, not to withstand an adversary.
+/// The 64-bit multiply-and-fold hash detects accidental divergence. It is not cryptographic.
 public func chainHash(_ previous: UInt64, index: LogIndex, entry: EntryMetadata) -> UInt64 {
     func fold(_ a: UInt64, _ b: UInt64) -> UInt64 {
         let product = (a ^ 0x9E37_79B9_7F4A_7C15).multipliedFullWidth(by: b ^ 0xD6E8_FEB8_6659_FD93)
@@ -27,17 +27,17 @@ public func chainHash(_ previous: UInt64, index: LogIndex, entry: EntryMetadata)
     return fold(fold(previous, place), entry.digest)
 }
 
-/// The metadata of the log behind its base, with the hash chain and the configurations in it.
+/// The metadata of the entries after the log's base, with their hash chain and configurations.
 struct EntryLog: Equatable, Sendable {
     private struct Slot: Equatable, Sendable {
         var entry: EntryMetadata
         var chain: UInt64
     }
 
-    /// The last entry that is no longer here.
+    /// The last compacted entry.
     private(set) var base: LogPosition
     private var slots: [Slot] = []
-    /// Ascending by index; the first is the one in force at the base.
+    /// The configurations in ascending order of index. The first is in effect at the base.
     private(set) var configurations: [ConfigurationEntry]
 
     init(base: LogPosition, configuration: Configuration) {
@@ -48,15 +48,15 @@ struct EntryLog: Equatable, Sendable {
     var firstIndex: LogIndex { base.index + 1 }
     var lastIndex: LogIndex { base.index + LogIndex(slots.count) }
     var lastTerm: Term { slots.last?.entry.term ?? base.term }
-    /// Whether what stood before the first entry isn't here: a member that joined a cluster begins
-    /// with a snapshot (`LogPosition.joining`).
+    /// Whether the member has joined a cluster and still needs its first snapshot
+    /// (`LogPosition.joining`).
     var needsBeginning: Bool { base == .joining }
 
     var lastPosition: LogPosition { position(at: lastIndex)! }
     var configuration: Configuration { configurations.last!.configuration }
     var configurationIndex: LogIndex { configurations.last!.index }
 
-    /// The configuration in force at an index at or behind the base.
+    /// Returns the configuration in effect at an index at or after the base.
     func configuration(at index: LogIndex) -> Configuration {
         (configurations.last { $0.index <= index } ?? configurations[0]).configuration
     }
@@ -87,7 +87,9 @@ struct EntryLog: Equatable, Sendable {
 
     mutating func append(_ entry: EntryMetadata, configuration: Configuration? = nil) {
         let previous = slots.last
-        precondition(entry.term >= (previous?.entry.term ?? base.term), "terms only grow in a log")
+        precondition(
+            entry.term >= (previous?.entry.term ?? base.term),
+            "the terms in a log must not decrease")
         let index = lastIndex + 1
         let chain = chainHash(previous?.chain ?? base.chain, index: index, entry: entry)
         slots.append(Slot(entry: entry, chain: chain))
@@ -97,14 +99,14 @@ struct EntryLog: Equatable, Sendable {
         }
     }
 
-    /// Drops every entry behind `index`, and with it the configurations they brought.
+    /// Removes the entries after `index`, including their configurations.
     mutating func truncate(to index: LogIndex) {
         precondition(index >= base.index && index <= lastIndex, "truncation outside the log")
         slots.removeLast(Int(lastIndex - index))
         while configurations.count > 1, configurationIndex > index { configurations.removeLast() }
     }
 
-    /// Forgets the entries up to and including `index`.
+    /// Discards the entries up to and including `index`.
     mutating func compact(through index: LogIndex) {
         guard index > base.index else { return }
         let newBase = position(at: index)!
@@ -115,16 +117,17 @@ struct EntryLog: Equatable, Sendable {
         base = newBase
     }
 
-    /// The largest index at or before `index` whose term is at most `term`: where a leader and a
-    /// follower that differ may still agree (thesis 5.3's conflict optimisation).
+    /// Returns the largest index at or before `index` whose term is at most `term`. This is the
+    /// last position at which a diverged leader and follower may agree (thesis 5.3's conflict
+    /// optimization).
     func lastIndex(notAfter index: LogIndex, termAtMost term: Term) -> LogIndex {
         var candidate = min(index, lastIndex)
         while candidate > base.index, self.term(at: candidate)! > term { candidate -= 1 }
         return candidate
     }
 
-    /// Whether a log that ends at (`lastIndex`, `lastTerm`) holds all this one could have
-    /// committed (thesis 3.6.1). Terms come first.
+    /// Whether a log with this last index and term is at least as up to date as this one (thesis
+    /// 3.6.1). Terms are compared first.
     func isCovered(byLastIndex otherIndex: LogIndex, lastTerm otherTerm: Term) -> Bool {
         otherTerm > lastTerm || (otherTerm == lastTerm && otherIndex >= lastIndex)
     }

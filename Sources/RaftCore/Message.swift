@@ -1,12 +1,13 @@
-/// What members say to one another.
+/// A Raft message between two members.
 public struct Message: Equatable, Sendable {
-    /// Who says it.
+    /// The sender.
     public var from: MemberID
-    /// To whom.
+    /// The recipient.
     public var to: MemberID
-    /// The sender's term; in a pre-vote request and a granted pre-vote, the term campaigned for.
+    /// The sender's term. In a pre-vote request or a granted pre-vote, it is the term of the
+    /// proposed election.
     public var term: Term
-    /// What is said.
+    /// The message's type and contents.
     public var body: Body
 
     /// Creates a message.
@@ -19,40 +20,42 @@ public struct Message: Equatable, Sendable {
 
     /// The kinds of message.
     public enum Body: Equatable, Sendable {
-        /// Would you vote for me? (thesis 9.6)
+        /// Tests whether the recipient would vote for the sender (thesis 9.6).
         case preVoteRequest(VoteRequest)
-        /// The answer; it binds nobody.
+        /// The response to a pre-vote request. It is not binding.
         case preVoteResponse(granted: Bool)
         /// RequestVote (thesis 3.4).
         case voteRequest(VoteRequest)
-        /// The answer to RequestVote.
+        /// The response to RequestVote.
         case voteResponse(granted: Bool)
         /// AppendEntries with entries, or a probe without (thesis 3.5).
         case append(Append)
-        /// The answer to AppendEntries.
+        /// The response to AppendEntries.
         case appendResponse(AppendResponse)
-        /// The leader is alive; carries the commit index and a read round.
+        /// Asserts leadership, and carries the commit index and a read round.
         case heartbeat(Heartbeat)
-        /// The answer to a heartbeat.
+        /// The response to a heartbeat.
         case heartbeatResponse(HeartbeatResponse)
-        /// Campaign at once: leadership is handed over (thesis 3.10).
+        /// Makes the recipient campaign immediately, for a leadership transfer (thesis 3.10).
         case timeoutNow
-        /// A follower asks up to which index it must have applied to answer a read (thesis 6.4).
+        /// A follower's request for the index that it must apply before serving a read (thesis
+        /// 6.4).
         case readIndexRequest(context: UInt64)
-        /// The answer; nil when the asked member could not tell.
+        /// The read index, or nil if the recipient of the request could not provide one.
         case readIndexResponse(context: UInt64, index: LogIndex?)
     }
 
-    /// The log a candidate claims.
+    /// The last log position of a candidate.
     public struct VoteRequest: Equatable, Sendable {
-        /// Index of the candidate's last entry.
+        /// The index of the candidate's last entry.
         public var lastIndex: LogIndex
-        /// Term of that entry.
+        /// The term of the candidate's last entry.
         public var lastTerm: Term
-        /// Whether the leader itself asked for this election; then a live leader is no objection.
+        /// Whether the leader requested this election. If so, voters grant it even while that
+        /// leader is alive.
         public var isTransfer: Bool
 
-        /// Creates a claim.
+        /// Creates a vote request.
         public init(lastIndex: LogIndex, lastTerm: Term, isTransfer: Bool = false) {
             self.lastIndex = lastIndex
             self.lastTerm = lastTerm
@@ -64,9 +67,9 @@ public struct Message: Equatable, Sendable {
     public struct Append: Equatable, Sendable {
         /// The position directly before the first entry.
         public var previous: LogPosition
-        /// The entries' metadata; their bytes travel beside it.
+        /// The entries' metadata. Their payloads are sent alongside the message.
         public var entries: [EntryMetadata]
-        /// Which of the entries are configurations.
+        /// The configurations among the entries.
         public var configurations: [ConfigurationEntry]
         /// The leader's commit index.
         public var commitIndex: LogIndex
@@ -85,25 +88,25 @@ public struct Message: Equatable, Sendable {
             self.round = round
         }
 
-        /// Index of the last entry, or of the position before when there is none.
+        /// The index of the last entry, or of `previous` if there are no entries.
         public var lastIndex: LogIndex { previous.index + LogIndex(entries.count) }
     }
 
-    /// How an append ended.
+    /// A follower's response to an append.
     public struct AppendResponse: Equatable, Sendable {
-        /// Whether the entries now stand on the follower's disk.
+        /// Whether the follower accepted the append.
         public enum Outcome: Equatable, Sendable {
-            /// The follower's durable log agrees with the leader's up to this index.
+            /// The follower's durable log matches the leader's up to this index.
             case matched(LogIndex)
-            /// The follower has no entry like the append's `previous`; the hint is the last place
-            /// where both may agree.
+            /// The follower has no entry that matches the append's `previous`. The hint is the last
+            /// position at which the logs may match.
             case rejected(previous: LogIndex, hintIndex: LogIndex, hintTerm: Term)
         }
-        /// How it ended.
+        /// The result of the append.
         public var outcome: Outcome
-        /// The read round the append carried.
+        /// The read round of the append.
         public var round: UInt64
-        /// Whether somebody at the follower waits for commits.
+        /// Whether the follower needs commits promptly.
         public var wantsCommits: Bool
 
         /// Creates a response.
@@ -114,9 +117,9 @@ public struct Message: Equatable, Sendable {
         }
     }
 
-    /// A sign of life.
+    /// A leader's periodic message to a follower.
     public struct Heartbeat: Equatable, Sendable {
-        /// The leader's commit index, but never beyond what this follower is known to hold.
+        /// The leader's commit index, capped at the follower's match index.
         public var commitIndex: LogIndex
         /// The newest read round of this term.
         public var round: UInt64
@@ -128,11 +131,11 @@ public struct Message: Equatable, Sendable {
         }
     }
 
-    /// The answer to a sign of life.
+    /// A follower's response to a heartbeat.
     public struct HeartbeatResponse: Equatable, Sendable {
-        /// The round the heartbeat carried; zero answers a leader of a past term.
+        /// The read round of the heartbeat, or zero in a response to a leader of an earlier term.
         public var round: UInt64
-        /// Whether somebody at the follower waits for commits.
+        /// Whether the follower needs commits promptly.
         public var wantsCommits: Bool
 
         /// Creates a response.

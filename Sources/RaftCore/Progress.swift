@@ -1,31 +1,32 @@
 import Bounds
 
-/// What a leader knows of one peer's log.
+/// A leader's view of one peer's log.
 struct Progress: Equatable, Sendable {
     enum Mode: Equatable, Sendable {
-        /// Where the logs agree is unknown: one message at a time.
+        /// The match index is unknown, so the leader sends one append at a time.
         case probe(awaitingAnswer: Bool)
-        /// Known to agree up to `match`; appends are pipelined.
+        /// The logs match up to `match`, and appends are pipelined.
         case replicate
-        /// Entry bytes are being read back from disk.
+        /// The leader is reading these entries from disk.
         case reading(ClosedRange<LogIndex>)
-        /// A snapshot that ends here is on its way.
+        /// A snapshot up to this index is being sent.
         case snapshot(LogIndex)
     }
 
     var mode: Mode = .probe(awaitingAnswer: false)
-    /// The peer's durable log agrees with ours up to here. Never decreases within a term.
+    /// The peer's durable log matches the leader's up to this index. It never decreases within a
+    /// term.
     private(set) var match: LogIndex = 0
-    /// First entry not yet sent.
+    /// The first entry that has not been sent.
     var next: LogIndex
     var inflight = InflightWindow()
-    /// When the peer last answered in this term.
+    /// When the peer last responded in this term.
     var lastContact: Microseconds
-    /// The newest read round it echoed.
+    /// The newest read round that the peer has acknowledged.
     var acknowledgedRound: UInt64 = 0
-    /// The commit index last told to it.
+    /// The commit index last sent to the peer.
     var sentCommit: LogIndex = 0
-    /// Whether somebody at the peer waits for commits.
+    /// Whether the peer needs commits promptly.
     var wantsCommits = false
     var isConnected = true
 
@@ -34,7 +35,8 @@ struct Progress: Equatable, Sendable {
         self.lastContact = now
     }
 
-    /// Notes that the peer holds everything up to `index`. False if that was known already.
+    /// Records that the peer has all entries up to `index`. Returns false if that was already
+    /// known.
     mutating func advanceMatch(to index: LogIndex) -> Bool {
         inflight.acknowledge(through: index)
         next = max(next, index + 1)
@@ -43,9 +45,9 @@ struct Progress: Equatable, Sendable {
         return true
     }
 
-    /// Asks where the logs agree, from what is known of the peer. Of one that hasn't answered in this
-    /// term nothing is: asking goes on where it was. From the start of the log it would bring the peer
-    /// all that it has already, or a snapshot.
+    /// Starts probing after the match index or the sent snapshot. If the peer has not matched in
+    /// this term, probing continues at `next`: restarting from the beginning of the log would
+    /// resend entries that the peer has, or a snapshot.
     mutating func becomeProbe() {
         if case .snapshot(let pending) = mode {
             next = max(match, pending) + 1
@@ -68,7 +70,7 @@ struct Progress: Equatable, Sendable {
     }
 }
 
-/// The appends a peer hasn't acknowledged, bounded in number and bytes.
+/// The appends that a peer has not acknowledged, limited in number and bytes.
 struct InflightWindow: Equatable, Sendable {
     private struct Item: Equatable, Sendable {
         var lastIndex: LogIndex

@@ -1,5 +1,5 @@
-/// A leader's view of its peers. They are few: to look along a row of them takes a tenth of what a
-/// hash does, and each answer of a peer looks fifteen times.
+/// A leader's `Progress` for each peer. With so few peers, a linear search takes a tenth of the
+/// time of a hash lookup, and each response needs about fifteen lookups.
 struct ProgressTable: Equatable, Sendable {
     private struct Item: Equatable, Sendable {
         let member: MemberID
@@ -8,10 +8,10 @@ struct ProgressTable: Equatable, Sendable {
 
         var isEmpty: Bool { if case .none = progress { true } else { false } }
     }
-    /// By member, ascending.
+    /// The items, sorted by member ID.
     private var items: [Item] = []
 
-    /// The peers, ascending.
+    /// The peers, in ascending order.
     var members: [MemberID] { items.map(\.member) }
 
     private func position(of member: MemberID) -> Int {
@@ -24,10 +24,10 @@ struct ProgressTable: Equatable, Sendable {
         position < items.count && items[position].member == member
     }
 
-    /// What is known of a peer; nil for a member that is none. It is looked at and changed in place,
-    /// for it holds a list.
+    /// A peer's progress, or nil for an unknown member. It is modified in place, to avoid copying
+    /// its array.
     subscript(member: MemberID) -> Progress? {
-        // Inlined: those who look at one field copy no list then.
+        // Inlined, so that reading one field does not copy the array.
         @inline(__always) get {
             let position = position(of: member)
             return holds(member, at: position) ? items[position].progress : nil

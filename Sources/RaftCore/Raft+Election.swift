@@ -1,35 +1,38 @@
 import Bounds
 
-/// Elections (thesis 3.4, 3.6, 9.6), by timeout, by request and by evidence.
+/// Elections (thesis 3.4, 3.6, 9.6), started by a timeout, a transfer, or evidence of the leader's
+/// exit.
 ///
-/// Failover by evidence: a process that dies resets its connections at once. When a follower's
-/// link to the leader breaks and an immediate reconnect is refused, the leader's process is gone,
-/// and waiting for the election timeout proves nothing more. Such a follower forgets its leader
-/// and asks for pre-votes after a delay by rank, so that the survivors don't collide. A member that
-/// still hears the leader refuses, so wrong evidence costs nothing but a message. The notice of a
-/// leader that steps down is evidence too.
+/// Failover on evidence: a process that dies resets its connections immediately. If a follower's
+/// link to the leader breaks and a reconnect is refused, the leader's process has exited, and
+/// waiting for the election timeout gains nothing. The follower forgets its leader and requests
+/// pre-votes after a delay that depends on its rank, so that the survivors do not collide. Members
+/// that are still in contact with the leader reject the pre-vote, so false evidence costs only a
+/// message. A leader's step-down notice is evidence too.
 ///
-/// Failover after silence: followers campaign one election timeout after the leader's last message,
-/// staggered by rank. Timeouts are random only after that attempt has failed.
+/// Failover on timeout: followers campaign one election timeout after the leader's last message,
+/// staggered by rank. Timeouts are randomized only after that attempt has failed.
 extension Raft {
-    /// Delay between the ranks of survivors that campaign on evidence.
+    /// The delay between consecutive ranks in an election on evidence.
     static let evidenceRankDelayMicroseconds: Microseconds = 15_000
-    /// Span of the random wait after a split vote while evidence is fresh.
+    /// The range of the random backoff after a split vote in an election on evidence.
     static let fastRetryMicroseconds: Range<Microseconds> = 10_000..<50_000
-    /// Quick attempts before ordinary timeouts take over.
+    /// The number of fast retries before the ordinary election timeout applies.
     static let maxFastElections = 5
-    /// After silence, ranks are this fraction of the election timeout apart.
+    /// In an election on timeout, consecutive ranks are the election timeout divided by this number
+    /// apart.
     static let ranksPerElectionTimeout: UInt64 = 50
-    /// Ranks that a member loses to those with a higher priority.
+    /// The number of ranks by which a member waits longer than those with a higher priority.
     static let deferredRanks: Int = 4
 
-    /// Whether this member may ask for votes. One that isn't a voter by its own log may when others
-    /// count on it; its own vote doesn't count then. One that has joined must have its beginning first.
+    /// Whether this member may request votes. A member that is not a voter in its own log may
+    /// campaign if others treat it as one, but its own vote is not counted. A member that has
+    /// joined needs its first snapshot.
     var canCampaign: Bool {
         (configuration.isVoter(id) || isCountedOn) && !log.needsBeginning && !isWithdrawn
     }
 
-    /// Whether the leader was heard within an election timeout.
+    /// Whether this member is the leader or has had contact with it within an election timeout.
     func hearsLeader(now: Microseconds) -> Bool {
         switch role {
         case .leader: true
@@ -39,7 +42,7 @@ extension Raft {
         }
     }
 
-    /// The leader was just heard: sets the time to campaign if it stays silent from now on.
+    /// Resets the election deadline after a message from the leader.
     mutating func awaitLeader(now: Microseconds) {
         let timeout: Microseconds = settings.electionTimeoutMicroseconds
         var rank: Int = campaignOrder == .deferred ? Self.deferredRanks : 0
@@ -48,8 +51,9 @@ extension Raft {
         quickPreVotesLeft = Self.maxFastElections
     }
 
-    /// Avoids a split vote where the ranks are closer than a message takes. Two members grant each
-    /// other a pre-vote only if their logs are level, and then the higher ID makes way.
+    /// Avoids a split vote when the delay between ranks is shorter than the network latency. Two
+    /// members grant each other a pre-vote only if their logs are equal, and then the higher ID
+    /// backs off.
     private mutating func makeWay(
         for candidate: MemberID, _ request: Message.VoteRequest, now: Microseconds
     ) {
@@ -62,14 +66,15 @@ extension Raft {
         electionDeadline = max(electionDeadline, now + settings.electionTimeoutMicroseconds / 4)
     }
 
-    /// A member that just started, or whose leader's process is gone, tries soon.
+    /// Schedules an early election, after this member has started or its leader's process has
+    /// exited.
     mutating func scheduleFastElection(now: Microseconds) {
         quickPreVotesLeft = 0
         fastElectionsLeft = Self.maxFastElections
         let survivors = configuration.voters.filter { $0 != leader }
         let rank = survivors.firstIndex(of: id) ?? 0
         electionDeadline = now + UInt64(rank) * Self.evidenceRankDelayMicroseconds
-        // Long enough for an election between distant sites.
+        // Wait long enough for a higher-priority member to win an election between distant sites.
         if campaignOrder == .deferred {
             electionDeadline += settings.electionTimeoutMicroseconds / 2
         }
@@ -80,7 +85,8 @@ extension Raft {
         campaignOrder = order
     }
 
-    /// The voter that this member waits for after the leader's death is gone too, or cannot win.
+    /// Campaigns soon, because the preferred voter that this member was waiting for is down too or
+    /// cannot win.
     private mutating func stopDeferring(now: Microseconds) {
         guard campaignOrder == .deferred, role == .follower, leader == nil, fastElectionsLeft > 0
         else { return }
@@ -113,12 +119,17 @@ extension Raft {
         }
     }
 
-    /// A candidate counts on this member, which isn't a voter by its own log, and must refuse, for
-    /// its own log is newer. Only this member can win: it campaigns, and steps down with its first
-    /// commit. It may be one that an entry removes which nobody else has (thesis 4.2.2), or a learner:
-    /// 1. a leader appends its promotion and is deposed; 2. the successor, which lacks that
-    /// entry, gives the learner entries that nobody else has, and is gone for good; 3. the first now
-    /// needs a vote that it can't have.
+    /// Lets a non-voter campaign after it has rejected a candidate whose log is older. The
+    /// candidate treats it as a voter, so this member may be the only one that can win. It steps
+    /// down with its first commit.
+    ///
+    /// It may have been removed by an entry that no other member has (thesis 4.2.2), or be a
+    /// learner:
+    ///
+    /// 1. A leader appends the learner's promotion and is deposed.
+    /// 2. Its successor lacks that entry, replicates new entries only to the learner, and fails
+    ///    permanently.
+    /// 3. The first leader now needs the learner's vote, but its log is older.
     private mutating func noteRefusal(now: Microseconds) {
         guard !canCampaign, !hearsLeader(now: now),
             configuration.contains(id) || configurationIndex > commitIndex
@@ -133,7 +144,8 @@ extension Raft {
             if fastElectionsLeft == 0 { Bound.fastElections.reached() }
             electionDeadline = now + random.next(in: Self.fastRetryMicroseconds)
         } else if quickPreVotesLeft > 0, role == .preCandidate {
-            // Voters that heard the leader a little later have refused for that reason alone.
+            // Retry soon: voters may have rejected only because their last contact with the leader
+            // was slightly later.
             quickPreVotesLeft -= 1
             electionDeadline = now + settings.electionTimeoutMicroseconds / 20
         } else {
@@ -155,7 +167,8 @@ extension Raft {
         if !isCovered { stopDeferring(now: now) }
         let granted = message.term > term && !hearsLeader(now: now) && isCovered
         if granted { makeWay(for: message.from, request, now: now) }
-        // A grant speaks of the term asked for; a refusal tells the asker our own.
+        // A grant carries the requested term. A rejection carries this member's term, so that the
+        // sender learns it.
         pending.sends.append(
             Message(
                 from: id, to: message.from, term: granted ? message.term : term,
@@ -172,7 +185,7 @@ extension Raft {
         _ = countPreVote(from: message.from, granted: granted, now: now)
     }
 
-    /// True when that made a quorum.
+    /// Counts a pre-vote, and starts the election and returns true if it completes a quorum.
     private mutating func countPreVote(
         from voter: MemberID, granted: Bool, now: Microseconds
     ) -> Bool {
@@ -182,8 +195,8 @@ extension Raft {
         return true
     }
 
-    /// Becomes a candidate. The requests leave, and the own vote counts, when term, vote and the
-    /// log they claim are on disk.
+    /// Becomes a candidate. Its requests are sent and its own vote is counted only once its term,
+    /// vote and log are durable.
     mutating func startElection(isTransfer: Bool, now: Microseconds) {
         setTerm(term + 1, vote: id)
         role = .candidate
@@ -224,8 +237,8 @@ extension Raft {
     }
 
     private mutating func becomeLeader(now: Microseconds) {
-        precondition(role == .candidate && vote == id, "only a candidate becomes leader")
-        precondition(disk.isHardStateDurable, "a leader's own vote must be on disk")
+        precondition(role == .candidate && vote == id, "only a candidate can become the leader")
+        precondition(disk.isHardStateDurable, "a leader's own vote must be durable")
         role = .leader
         leader = id
         votes = [:]
@@ -240,7 +253,7 @@ extension Raft {
                 uncommittedBytes += log.byteCount(at: index)
             }
         }
-        // The no-op below is the first sign of life.
+        // The no-op below serves as the first heartbeat.
         heartbeatDeadline = now + settings.heartbeatIntervalMicroseconds
         quorumCheckDeadline = now + settings.electionTimeoutMicroseconds
         termFirstIndex = log.lastIndex + 1

@@ -1,12 +1,12 @@
 import Bounds
 
-/// A leader's work: proposals, replication, commit, and the check that a quorum still answers.
+/// The leader's work: proposals, replication, commits, and checking that a quorum still responds.
 extension Raft {
-    /// An entry somebody wants in the log.
+    /// An entry to be appended to the log.
     public struct Proposal: Equatable, Sendable {
-        /// Number of its bytes.
+        /// The size of the entry's payload.
         public var byteCount: UInt32
-        /// Digest of its bytes.
+        /// The digest of the entry's payload.
         public var digest: UInt64
         /// The cluster's new configuration, when the entry changes it.
         public var configuration: Configuration?
@@ -19,20 +19,21 @@ extension Raft {
         }
     }
 
-    /// What became of a proposal.
+    /// The result of a proposal.
     public enum ProposeResult: Equatable, Sendable {
-        /// It stands in the log at this index of the current term; not yet committed.
+        /// The entry was appended at this index in the current term. It is not committed yet.
         case accepted(LogIndex)
-        /// This member doesn't lead.
+        /// This member is not the leader.
         case notLeader
-        /// Leadership is being handed over.
+        /// A leadership transfer is in progress.
         case transferring
-        /// Too much is uncommitted already.
+        /// The uncommitted entries have reached `maxUncommittedBytes`.
         case full
-        /// A configuration change must wait: another is uncommitted, or nothing of this term is
-        /// committed yet (thesis 4.1 and its 2015 erratum).
+        /// A configuration change must wait, because another is uncommitted or the leader has not
+        /// committed an entry of its term (thesis 4.1 and its 2015 erratum).
         case configurationBusy
-        /// The new configuration differs from the one in force by more than one voter, or has none.
+        /// The new configuration differs from the current one by more than one voter, or has no
+        /// voters.
         case configurationInvalid
     }
 
@@ -82,7 +83,7 @@ extension Raft {
         if now >= quorumCheckDeadline {
             quorumCheckDeadline = quorumContact(now: now) + settings.electionTimeoutMicroseconds + 1
             guard now < quorumCheckDeadline else {
-                // A leader cut off from the majority stops claiming to lead (thesis 6.2).
+                // A leader that has lost contact with the majority steps down (thesis 6.2).
                 becomeFollower(term: term, leader: nil, now: now)
                 return
             }
@@ -103,7 +104,7 @@ extension Raft {
         return rounds.current + 1
     }
 
-    /// The latest time since which a quorum of voters has responded.
+    /// Returns the latest time at or after which a quorum of voters has responded.
     private func quorumContact(now: Microseconds) -> Microseconds {
         configuration.quorumIndex { voter in voter == id ? now : progress[voter]!.lastContact }
     }
@@ -114,7 +115,8 @@ extension Raft {
         send(.heartbeat(.init(commitIndex: commit, round: rounds.current)), to: peer)
     }
 
-    /// Leadership ended: reads that waited for a round fail, to be asked again elsewhere.
+    /// Clears the leader's state. Reads that wait for a round fail, and are retried at the next
+    /// leader.
     mutating func abandonLeadership() {
         for read in rounds.removeAll() + earlyReads { failRead(read) }
         earlyReads.removeAll()
@@ -127,7 +129,7 @@ extension Raft {
 
     // MARK: - Replication
 
-    /// Runs once a batch: opens a read round, then sends each peer what it lacks.
+    /// Runs once per batch: starts a read round, then sends each peer the entries that it lacks.
     mutating func flushLeader() {
         let newRound = rounds.begin()
         guard newRound != nil || pending.mustReplicate || pending.committed else { return }
@@ -144,18 +146,19 @@ extension Raft {
         }
     }
 
-    /// Tells a peer of a new commit index when somebody there waits for it.
+    /// Sends a new commit index to a peer that needs commits promptly.
     mutating func pushCommit(to peer: MemberID) {
         guard let state = progress[peer], state.wantsCommits else { return }
         if min(state.match, commitIndex) > state.sentCommit { sendHeartbeat(to: peer) }
     }
 
-    /// Sends appends as far as the peer's window allows. True if at least one was sent.
+    /// Sends as many appends as the peer's window allows. Returns whether any was sent.
     @discardableResult
     mutating func replicate(to peer: MemberID) -> Bool {
         var sent = false
         while true {
-            // Not one copy of it all: the list of appends in flight would be copied when it changes.
+            // Do not copy the `Progress`: its array of in-flight appends would be copied on the
+            // next change.
             let next = progress[peer]!.next
             switch progress[peer]!.mode {
             case .probe(let awaitingAnswer):
@@ -187,7 +190,7 @@ extension Raft {
         pending.effects.append(.sendSnapshot(to: peer))
     }
 
-    /// The entries one message may hold, from `first` on; nil when there are none.
+    /// Returns the entries from `first` on that fit into one message, or nil if there are none.
     private func nextRange(from first: LogIndex) -> ClosedRange<LogIndex>? {
         guard first <= log.lastIndex else { return nil }
         var bytes = 0
@@ -199,7 +202,7 @@ extension Raft {
                 return first...last
             }
             last += 1
-            // Entries in memory and entries on disk don't share a message.
+            // A message never mixes cached entries with entries that must be read from disk.
             if first < firstCachedIndex, last + 1 >= firstCachedIndex { return first...last }
         }
         if last < log.lastIndex { Bound.messageEntries.reached() }
@@ -225,7 +228,8 @@ extension Raft {
             progress[peer]!.inflight.add(lastIndex: range.upperBound, byteCount: bytes)
             progress[peer]!.next = range.upperBound + 1
         case .reading, .snapshot:
-            preconditionFailure("no append is sent while the peer waits for other bytes")
+            preconditionFailure(
+                "an append must not be sent while a log read or snapshot for the peer is pending")
         }
     }
 
@@ -258,14 +262,14 @@ extension Raft {
         } else if leader == nil, fastElectionsLeft == 0, canCampaign,
             configuration.isVoter(peer)
         {
-            // Somebody to ask has appeared: try soon instead of at the end of the timeout.
+            // Another voter is reachable, so campaign soon instead of waiting for the timeout.
             fastElectionsLeft = 1
             let soon = now + random.next(in: Self.fastRetryMicroseconds)
             electionDeadline = min(electionDeadline, soon)
         }
     }
 
-    // MARK: - Answers
+    // MARK: - Responses
 
     mutating func receiveAppendResponse(
         _ response: Message.AppendResponse, from peer: MemberID, now: Microseconds
@@ -275,7 +279,7 @@ extension Raft {
             peer, round: response.round, wantsCommits: response.wantsCommits, now: now)
         switch response.outcome {
         case .matched(let index):
-            guard index <= log.lastIndex else { return }  // Never sent: the peer's fault.
+            guard index <= log.lastIndex else { return }  // Invalid: this index was never sent.
             matched(index, peer: peer, now: now)
         case .rejected(let previous, let hintIndex, let hintTerm):
             rejected(previous: previous, hintIndex: hintIndex, hintTerm: hintTerm, peer: peer)
@@ -307,7 +311,8 @@ extension Raft {
         let state = progress[peer]!
         switch state.mode {
         case .replicate:
-            // An old answer, reordered. That nothing is known to match says nothing.
+            // Ignore a stale, reordered rejection. A match index of 0 does not prove that it is
+            // stale.
             if previous <= state.match, state.match > 0 { return }
         case .probe:
             if previous != state.next - 1 { return }
@@ -323,10 +328,10 @@ extension Raft {
         replicate(to: peer)
     }
 
-    /// A peer that has joined takes entries behind a snapshot only.
+    /// Sends the first snapshot to a peer that has joined, which accepts no entries before that.
     private mutating func sendBeginning(to peer: MemberID) {
         guard snapshot.position.index > 0 else {
-            // The next heartbeat's answer brings the question again.
+            // There is no snapshot yet. The next heartbeat response triggers another probe.
             progress[peer]!.becomeProbe()
             progress[peer]!.mode = .probe(awaitingAnswer: true)
             pending.effects.append(.wantSnapshot)
@@ -345,7 +350,7 @@ extension Raft {
         guard progress[peer]!.match < log.lastIndex else { return }
         switch progress[peer]!.mode {
         case .probe(awaitingAnswer: true):
-            // The peer lives but the probe or its answer may be lost.
+            // The peer is alive, but the probe or its response may have been lost.
             progress[peer]!.mode = .probe(awaitingAnswer: false)
             replicate(to: peer)
         case .probe, .replicate:
@@ -355,8 +360,8 @@ extension Raft {
         }
     }
 
-    /// An append may be lost without a trace; an empty one behind it tells. What stood before it may
-    /// be compacted meanwhile: then only a snapshot helps.
+    /// Sends an empty append, which the peer rejects if an earlier append was lost. If the
+    /// preceding entry has been compacted, sends a snapshot instead.
     private mutating func tellOfLoss(to peer: MemberID) {
         if progress[peer]!.next - 1 < log.base.index {
             beginSnapshot(to: peer)
@@ -376,7 +381,8 @@ extension Raft {
 
     // MARK: - Commit
 
-    /// Commits what a quorum of voters has on disk, if it is of this term (thesis 3.6.2).
+    /// Commits up to the index that is durable on a quorum, if that entry is of the current term
+    /// (thesis 3.6.2).
     mutating func advanceCommit(now: Microseconds) {
         let reached = configuration.quorumIndex { voter in
             voter == id ? disk.durableIndex : progress[voter]!.match
@@ -388,16 +394,17 @@ extension Raft {
         pending.committed = true
         if isFirstOfTerm { releaseEarlyReads() }
         if configurationIndex <= commitIndex, !configuration.isVoter(id) {
-            // The entry that removed this member is committed, or what it campaigned for without
-            // being a voter: its work is done (thesis 4.2.2).
+            // This leader is not a voter in the committed configuration, because it was removed or
+            // campaigned as a non-voter. It steps down (thesis 4.2.2).
             for peer in configuration.members where peer != id { sendHeartbeat(to: peer) }
-            // Without being told, the others would wait for an election timeout (thesis 3.10).
+            // Transfer leadership, or the others would wait for an election timeout (thesis 3.10).
             if let successor = bestSuccessor(now: now) {
                 replicate(to: successor)
                 send(.timeoutNow, to: successor)
             }
             becomeFollower(term: term, leader: nil, now: now)
-            // A quorum has what only this member had: it would only keep others from leading.
+            // A quorum now has this member's entries, so campaigning again would only disrupt the
+            // voters.
             isCountedOn = false
         }
     }

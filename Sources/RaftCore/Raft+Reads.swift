@@ -1,13 +1,13 @@
 import Bounds
 
-/// Linearizable reads (thesis 6.4): the leader proves that it still leads, once for many reads.
+/// Linearizable reads (thesis 6.4). The leader confirms its leadership once for many reads.
 extension Raft {
-    /// Asks up to which index a read must wait, for a whole batch of reads at once.
+    /// Requests the read index for a batch of reads.
     ///
-    /// The answer is `readReady` or `readFailed` with the context, unless a message is lost or the
-    /// leader changes on the way; the caller then asks again.
+    /// The result is a `readReady` or `readFailed` effect with the context. If a message is lost or
+    /// the leader changes, there may be no result, and the caller must retry.
     ///
-    /// - Parameter calls: how many reads the batch has.
+    /// - Parameter calls: The number of reads in the batch.
     public mutating func read(context: UInt64, calls: Int, now: Microseconds) {
         if role == .leader {
             addRead(
@@ -25,7 +25,7 @@ extension Raft {
         _ context: UInt64, from peer: MemberID, now: Microseconds
     ) {
         if role == .leader {
-            // How many there are only the peer knows; it is no matter of correctness.
+            // Only the peer knows the size of its batch. The count does not affect correctness.
             addRead(
                 .init(
                     context: context, origin: peer, calls: 1, index: commitIndex, receivedAt: now))
@@ -40,13 +40,13 @@ extension Raft {
             failRead(read)
             return
         }
-        // Before something of its own term is committed a leader doesn't know the commit index.
+        // A leader does not know the commit index until it has committed an entry of its own term.
         if commitIndex < termFirstIndex {
             earlyReads.append(read)
         } else if read.origin != id, configuration.hasQuorum({ $0 == id || $0 == read.origin }) {
-            // The question is an answer: whoever asks in this term after the read came has taken no
-            // part in a later one, and neither has this leader. Together they are a quorum, so
-            // nobody can have been elected before the read, let alone committed anything.
+            // The request itself confirms leadership. Its sender was still in this term after the
+            // read arrived, and so is this leader. Together they are a quorum, so no other leader
+            // can have been elected, or committed anything, before the read.
             answer(read)
         } else {
             rounds.add(read)
@@ -90,13 +90,13 @@ extension Raft {
         }
     }
 
-    // MARK: - Whom to ask
+    // MARK: - Choosing the voters for a round
 
     func isAskedForRounds(_ peer: MemberID) -> Bool {
         roundVoters.chosen?.contains(peer) ?? configuration.isVoter(peer)
     }
 
-    /// Runs at each heartbeat, before it leaves.
+    /// Chooses the voters for the next read rounds. Runs before each heartbeat is sent.
     mutating func chooseRoundVoters() {
         let isBusy =
             rounds.callsSinceHeartbeat * 1_000_000
@@ -108,13 +108,14 @@ extension Raft {
             isBusy: isBusy, heartbeatRound: rounds.current)
     }
 
-    /// When reads have waited too long for the few that were asked.
+    /// The time at which reads stop waiting for only the chosen voters.
     var roundsDeadline: Microseconds {
         guard roundVoters.chosen != nil, let since = rounds.oldestSince else { return .max }
         return since + settings.readPatienceMicroseconds
     }
 
-    /// Somebody who was asked may not answer, or no longer counts: asks all the others, too.
+    /// Extends pending and future rounds to all voters, because a chosen voter may be unresponsive
+    /// or removed.
     mutating func askEveryVoter() {
         guard let asked = roundVoters.chosen else { return }
         roundVoters.chooseEveryone()

@@ -1,7 +1,7 @@
-/// Messages come in: terms first (thesis 3.3), then by kind.
+/// Handles incoming messages: first their term (thesis 3.3), then their type.
 extension Raft {
     mutating func receive(_ message: Message, now: Microseconds) {
-        precondition(message.to == id, "a message for another member")
+        precondition(message.to == id, "received a message addressed to another member")
         guard !isWithdrawn else { return }
         if let reason = impossibility(in: message) {
             pending.effects.append(.peerFault(message.from, reason: reason))
@@ -15,7 +15,7 @@ extension Raft {
             receivePreVoteResponse(granted: granted, message: message, now: now)
             return
         case .voteRequest(let request) where message.term > term && !request.isTransfer:
-            // A member that hears its leader doesn't let a stranger end the term (thesis 4.2.3).
+            // Ignore vote requests while the current leader is alive (thesis 4.2.3).
             if hearsLeader(now: now) { return }
         default:
             break
@@ -29,17 +29,18 @@ extension Raft {
         receiveCurrent(message, now: now)
     }
 
-    /// What no member sends that keeps to the protocol and has its disk; nil for everything else.
-    /// Looked for before anything changes, so that a broken member can't break this one.
+    /// Returns the protocol violation in a message, or nil if a correct member with an intact disk
+    /// could have sent it. This runs before any state changes, so that a faulty peer cannot corrupt
+    /// this member.
     private func impossibility(in message: Message) -> String? {
         guard message.term >= term else { return nil }
         switch message.body {
         case .append(let append):
             if let last = append.entries.last, last.term > message.term {
-                return "an entry of term \(last.term) comes from a leader of term \(message.term)"
+                return "the leader of term \(message.term) sent an entry of term \(last.term)"
             }
             if let index = conflictWithCommitted(append) {
-                return "entry \(index) is committed, and another one should take its place"
+                return "entry \(index) is committed, but an append would overwrite it"
             }
             return secondLeader(message)
         case .heartbeat: return secondLeader(message)
@@ -52,7 +53,7 @@ extension Raft {
     /// There is at most one leader in a term (thesis 3.4).
     private func secondLeader(_ message: Message) -> String? {
         guard message.term == term, let leader, leader != message.from else { return nil }
-        return "\(leader) leads term \(term) already"
+        return "member \(leader) already leads term \(term)"
     }
 
     /// The first entry of an append that contradicts a committed one (thesis 3.6.3).
@@ -69,7 +70,7 @@ extension Raft {
         return nil
     }
 
-    /// A leader of a past term learns from the answer's term that it was deposed.
+    /// Responds to a message of an earlier term, so that a deposed leader learns the current term.
     private mutating func answerStale(_ message: Message) {
         switch message.body {
         case .append, .heartbeat:
@@ -86,7 +87,7 @@ extension Raft {
     private mutating func receiveCurrent(_ message: Message, now: Microseconds) {
         switch message.body {
         case .preVoteRequest, .preVoteResponse:
-            preconditionFailure("pre-votes are handled before terms")
+            preconditionFailure("pre-votes must be handled before the term check")
         case .voteRequest(let request):
             receiveVoteRequest(request, from: message.from, now: now)
         case .voteResponse(let granted):
@@ -119,7 +120,7 @@ extension Raft {
         }
     }
 
-    /// The sender leads this term: there is at most one (thesis 3.4).
+    /// Accepts the sender as the leader of this term. A term has at most one leader (thesis 3.4).
     private mutating func follow(_ newLeader: MemberID, now: Microseconds) {
         precondition(role != .leader, "two leaders in term \(term): \(id) and \(newLeader)")
         if role != .follower || leader != newLeader {
@@ -136,7 +137,8 @@ extension Raft {
     ) {
         if log.needsBeginning { return rejectAppend(append, to: leader) }
         if append.previous.index < log.base.index || append.lastIndex <= commitIndex {
-            // Everything here is committed already; the leader may not know.
+            // The append starts in the compacted log or is already committed, so report the commit
+            // index to the leader.
             acknowledge(commitIndex, round: append.round, to: leader)
             return
         }
@@ -155,8 +157,8 @@ extension Raft {
         acknowledge(append.lastIndex, round: append.round, to: leader)
     }
 
-    /// Skips what is here already and truncates only on conflict: a delayed append must not
-    /// shorten a log that a newer one extended (thesis 3.5).
+    /// Appends the new entries, skipping existing ones. The log is truncated only on a conflict,
+    /// because a delayed append must not remove entries that a newer one added (thesis 3.5).
     private mutating func appendNew(_ append: Message.Append) {
         var index = append.previous.index
         for entry in append.entries {

@@ -1,20 +1,21 @@
 /// Snapshots and log compaction (thesis chapter 5).
 extension Raft {
-    /// Forgets the log up to and including `index`, which a durable snapshot covers.
+    /// Discards the log up to and including `index`, which a durable snapshot must cover.
     public mutating func compactLog(through index: LogIndex) {
         precondition(index <= snapshot.position.index, "no durable snapshot covers the entries")
         log.compact(through: index)
     }
 
     mutating func snapshotWritten(_ mark: SnapshotMark) {
-        precondition(mark.position.index <= commitIndex, "a snapshot of uncommitted entries")
+        precondition(
+            mark.position.index <= commitIndex, "a snapshot must cover only committed entries")
         if mark.position.index > snapshot.position.index { snapshot = mark }
     }
 
     mutating func snapshotSent(to peer: MemberID, succeeded: Bool) {
         guard role == .leader, case .snapshot(let index)? = progress[peer]?.mode else { return }
         if !succeeded {
-            progress[peer]!.mode = .snapshot(0)  // So that the probe starts at the match.
+            progress[peer]!.mode = .snapshot(0)  // Probe from the match index.
         } else if index < log.base.index {
             progress[peer]!.mode = .snapshot(0)
         }
@@ -22,7 +23,7 @@ extension Raft {
         if succeeded {
             replicate(to: peer)
         } else {
-            // Wait for a sign of life before trying again.
+            // Wait for a heartbeat response before retrying.
             progress[peer]!.mode = .probe(awaitingAnswer: true)
         }
     }
@@ -34,7 +35,8 @@ extension Raft {
         let index = mark.position.index
         if index > commitIndex {
             if log.term(at: index) == mark.position.term {
-                // The entries are here: the snapshot only proves them committed.
+                // The log already has these entries, so the snapshot only proves that they are
+                // committed.
                 commitIndex = index
                 pending.committed = true
             } else {

@@ -1,4 +1,4 @@
-/// Handing leadership over (thesis 3.10).
+/// Leadership transfer (thesis 3.10).
 extension Raft {
     mutating func transferLeadership(to wanted: MemberID?, now: Microseconds) {
         guard role == .leader, transfer == nil else { return }
@@ -9,8 +9,9 @@ extension Raft {
         if transfer != nil { replicate(to: target) }
     }
 
-    /// Among the voters heard lately that hold what is committed, the one that was sent most: whoever
-    /// was sent more would refuse it a vote. Among equals it is the one that has confirmed most.
+    /// Returns the best transfer target among the recently active voters. It prefers those with all
+    /// committed entries, then the one that was sent the most entries, because a voter with a
+    /// longer log would deny it a vote. Ties go to the highest match index.
     func bestSuccessor(now: Microseconds) -> MemberID? {
         func merit(_ voter: MemberID) -> (LogIndex, LogIndex, LogIndex) {
             let peer = progress[voter]!
@@ -24,7 +25,8 @@ extension Raft {
             .max { merit($0) < merit($1) }
     }
 
-    /// A target that lacks entries would lose its election.
+    /// Sends `timeoutNow` once the target has caught up. A target that lacks entries would lose its
+    /// election.
     mutating func finishTransferIfCaughtUp(_ peer: MemberID, now: Microseconds) {
         guard role == .leader, transfer?.target == peer else { return }
         guard progress[peer]!.match == log.lastIndex else { return }

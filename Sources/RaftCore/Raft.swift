@@ -1,78 +1,81 @@
 /// One member's consensus state.
 ///
-/// Call `step`, `propose` or `read` any number of times, then `flush` once: messages, writes and
-/// read rounds of the whole batch are merged there.
+/// Call `step`, `propose` or `read` any number of times, then `flush` once. `flush` merges the
+/// messages, writes and read rounds of the whole batch.
 public struct Raft: Equatable, Sendable {
-    /// What a member is at the moment.
+    /// A member's role in its current term.
     public enum Role: Equatable, Sendable {
         /// Follows a leader or waits for one.
         case follower
-        /// Asks whether an election could succeed (thesis 9.6).
+        /// Requests pre-votes, to test whether it could win an election (thesis 9.6).
         case preCandidate
-        /// Asks for votes (thesis 3.4).
+        /// Requests votes (thesis 3.4).
         case candidate
-        /// Leads.
+        /// Accepts proposals and replicates them.
         case leader
     }
 
-    /// When a member campaigns, compared with the other voters. It never affects a vote.
+    /// How early a member campaigns, relative to the other voters. It never affects a vote.
     public enum CampaignOrder: Equatable, Sendable {
         case equal
-        /// Before some others: its random timeouts are in the first half of the usual range.
+        /// Campaigns before some other voter: its random timeouts are in the first half of the
+        /// usual range.
         case first
-        /// After some other: its rank is lower, its random timeouts are in the second half, and it
-        /// waits even with evidence.
+        /// Campaigns after some other voter: its rank is later, its random timeouts are in the
+        /// second half of the range, and it waits even with evidence of the leader's exit.
         case deferred
     }
 
-    /// This member.
+    /// This member's ID.
     public let id: MemberID
-    /// How it behaves.
+    /// The timeouts and limits.
     public let settings: RaftSettings
-    /// Its current term.
+    /// The current term.
     public internal(set) var term: Term
-    /// Whom it voted for in this term.
+    /// The candidate that this member voted for in the current term.
     public internal(set) var vote: MemberID?
-    /// Its role.
+    /// The current role.
     public internal(set) var role: Role = .follower
     /// The leader of this term, when known.
     public internal(set) var leader: MemberID?
-    /// Everything up to here is committed.
+    /// The highest index known to be committed.
     public internal(set) var commitIndex: LogIndex
-    /// The newest snapshot of the applied state that is durable here.
+    /// This member's newest durable snapshot.
     public internal(set) var snapshot: SnapshotMark
-    /// First entry whose bytes the shell has in memory; older ones are asked for by `readLog`.
+    /// The first entry whose payload the shell has in memory. Older ones are requested with
+    /// `readLog`.
     public var firstCachedIndex: LogIndex = 1
 
     var log: EntryLog
     var disk: DurabilityQueue
     var random: RandomStream
 
-    // Leader's.
+    // Leader state.
     var progress = ProgressTable()
     var rounds = ReadRounds()
     var roundVoters = RoundVoters()
-    /// Reads that arrived before anything of this term was committed.
+    /// The reads that arrived before an entry of this term was committed.
     var earlyReads: [ReadRounds.Read] = []
-    /// Bytes of the entries that this leader has yet to commit.
+    /// The total size of this leader's uncommitted entries.
     public internal(set) var uncommittedBytes = 0
     var termFirstIndex: LogIndex = 0
     var transfer: Transfer?
     var heartbeatDeadline: Microseconds = 0
     var quorumCheckDeadline: Microseconds = 0
 
-    // Candidate's.
+    // Candidate state.
     var votes: [MemberID: Bool] = [:]
     var ownVoteToken: UInt64?
 
-    // Follower's.
+    // Follower state.
     var electionDeadline: Microseconds = 0
-    /// When a leader was last heard.
+    /// When the last message from a leader arrived.
     package internal(set) var lastLeaderContact: Microseconds = 0
     var fastElectionsLeft = 0
-    /// Quick repetitions of the first pre-vote after the leader has fallen silent.
+    /// The remaining quick retries of the first pre-vote after the leader has timed out.
     var quickPreVotesLeft: Int = 0
-    /// Whether others count this member as a voter, and have older logs, since it last heard a leader.
+    /// Whether a candidate with an older log has treated this non-voter as a voter since its last
+    /// contact with a leader.
     var isCountedOn = false
     var wantsCommits = false
     var campaignOrder: CampaignOrder = .equal
@@ -81,13 +84,13 @@ public struct Raft: Equatable, Sendable {
     // Collected until the next flush.
     var pending = PendingOutput()
 
-    /// A hand-over of leadership under way.
+    /// A leadership transfer in progress.
     struct Transfer: Equatable, Sendable {
         var target: MemberID
         var deadline: Microseconds
     }
 
-    /// What a batch of events led to so far.
+    /// The output of the current batch of events.
     struct PendingOutput: Equatable, Sendable {
         var effects: [Effect] = []
         var sends: [Message] = []
@@ -103,30 +106,31 @@ public struct Raft: Equatable, Sendable {
                 && truncation == nil && !hasReset && !committed && !mustReplicate
         }
 
-        /// By its case: to compare a mark with nil copies it.
+        /// Uses a pattern match, because comparing `reset` with nil would copy the mark.
         private var hasReset: Bool { if case .some = reset { true } else { false } }
     }
 
-    /// A member as it was when its disk was last synced.
+    /// Creates a member from its recovered state.
     ///
     /// - Parameters:
-    ///   - snapshot: the newest durable snapshot, which the shell has restored.
-    ///   - base: where the log that is still on disk begins, at or before the snapshot.
-    ///   - baseConfiguration: the configuration in force there.
-    ///   - entries: the log behind the base.
-    ///   - durableIndex: entries up to here are durable for certain. The others, term and vote are
-    ///     being written once more, and `persisted(recoveryToken)` says when they are.
-    ///   - commitIndex: an index known to be committed, at most the log's last.
-    ///   - seed: start of the member's stream of random numbers.
-    ///   - now: the time.
+    ///   - snapshot: The newest durable snapshot, which the shell has restored.
+    ///   - base: The position at which the log on disk starts, at or before the snapshot.
+    ///   - baseConfiguration: The configuration in effect at the base.
+    ///   - entries: The entries after the base.
+    ///   - durableIndex: The last entry known to be durable. Recovery is rewriting the later
+    ///     entries, the term and the vote, and `persisted(recoveryToken)` reports when they are
+    ///     durable.
+    ///   - commitIndex: An index known to be committed, at most the last index.
+    ///   - seed: The seed of the member's random numbers.
+    ///   - now: The current time.
     public init(
         id: MemberID, settings: RaftSettings, hardState: HardState, snapshot: SnapshotMark,
         base: LogPosition, baseConfiguration: Configuration,
         entries: [(entry: EntryMetadata, configuration: Configuration?)],
         durableIndex: LogIndex, commitIndex: LogIndex, seed: UInt64, now: Microseconds
     ) {
-        precondition(id != 0, "zero is no member id")
-        precondition(base.index <= snapshot.position.index, "the log begins behind its snapshot")
+        precondition(id != 0, "a member ID must not be zero")
+        precondition(base.index <= snapshot.position.index, "the log starts after its snapshot")
         self.id = id
         self.settings = settings
         self.term = hardState.term
@@ -146,47 +150,47 @@ public struct Raft: Equatable, Sendable {
         scheduleFastElection(now: now)
     }
 
-    /// The token of the write that recovery itself makes.
+    /// The token of the write that recovery makes.
     public static var recoveryToken: UInt64 { DurabilityQueue.recoveryToken }
-    /// Whether that write is on disk: until then a loss of power may take away what was read back.
+    /// Whether the recovery write is durable. Until then, a power failure may lose recovered data.
     public var isRecoveryDurable: Bool { disk.completedToken >= DurabilityQueue.recoveryToken }
-    /// The configuration in force: the newest in the log, committed or not (thesis 4.1).
+    /// The current configuration: the newest in the log, committed or not (thesis 4.1).
     public var configuration: Configuration { log.configuration }
-    /// Index of the entry that brought it.
+    /// The index of the current configuration's entry.
     public var configurationIndex: LogIndex { log.configurationIndex }
-    /// Index of the last entry, durable or not.
+    /// The index of the last entry, durable or not.
     public var lastIndex: LogIndex { log.lastIndex }
-    /// First entry in the log.
+    /// The index of the first entry that is not compacted.
     public var firstIndex: LogIndex { log.firstIndex }
-    /// Everything up to here is on this member's disk.
+    /// The last index that is durable on this member's disk.
     public var durableIndex: LogIndex { disk.durableIndex }
-    /// Whether this member leads.
+    /// Whether this member is the leader.
     public var isLeader: Bool { role == .leader }
-    /// Whether leadership is being handed over, so that proposals are refused.
+    /// Whether a leadership transfer is in progress, during which proposals are rejected.
     public var isTransferring: Bool { transfer != nil }
     /// When the leadership transfer in progress is abandoned.
     public var transferDeadline: Microseconds? { transfer?.deadline }
-    /// Term of an entry in the log, nil outside it.
+    /// Returns the term of an entry, or nil if the index is outside the log.
     public func term(at index: LogIndex) -> Term? { log.term(at: index) }
-    /// Position of an entry in the log, nil outside it.
+    /// Returns the position of an entry, or nil if the index is outside the log.
     public func position(at index: LogIndex) -> LogPosition? { log.position(at: index) }
-    /// Size of an entry in the log.
+    /// Returns the payload size of an entry in the log.
     package func byteCount(at index: LogIndex) -> Int { log.byteCount(at: index) }
-    /// What the log holds at an index behind its base.
+    /// Returns the metadata and configuration of an entry after the log's base.
     package func metadata(
         at index: LogIndex
     ) -> (entry: EntryMetadata, configuration: Configuration?) {
         let configuration = log.configurations(in: index...index).first?.configuration
         return (log.entry(at: index), configuration)
     }
-    /// Number of configurations in the log behind an index.
+    /// Returns the number of configurations in the log after an index.
     package func configurations(behind index: LogIndex) -> Int {
         log.configurations.count { $0.index > index }
     }
-    /// The configuration in force at an index in the log.
+    /// Returns the configuration in effect at an index in the log.
     public func configuration(at index: LogIndex) -> Configuration { log.configuration(at: index) }
 
-    /// How far each other member has come, by id ascending. Empty unless this member leads.
+    /// The progress of each peer, sorted by ID. Empty unless this member is the leader.
     package var peerStates: [PeerState] {
         progress.members.map { member in
             let state = progress[member]!
@@ -198,17 +202,17 @@ public struct Raft: Equatable, Sendable {
 
     /// A leader's view of one peer.
     package struct PeerState {
-        /// The peer.
+        /// The peer's ID.
         package let member: MemberID
-        /// Its durable log agrees with the leader's up to here.
+        /// The peer's durable log matches the leader's up to this index.
         package let match: LogIndex
-        /// When it last answered.
+        /// When the peer last responded.
         package let lastContact: Microseconds
-        /// The newest round that it echoed.
+        /// The newest read round that the peer has acknowledged.
         package let acknowledgedRound: UInt64
     }
 
-    /// How far each peer's durable log agrees with this leader's, by id ascending.
+    /// Each peer's match index, sorted by ID.
     package var peerMatches: [(member: MemberID, match: LogIndex)] {
         progress.members.map { ($0, progress[$0]!.match) }
     }
@@ -225,7 +229,7 @@ public struct Raft: Equatable, Sendable {
         }
     }
 
-    /// Takes one event in. Its consequences appear at the next `flush`.
+    /// Handles one event. Its effects are returned by the next `flush`.
     public mutating func step(_ event: Event, now: Microseconds) {
         switch event {
         case .timer: timerFired(now: now)
@@ -250,10 +254,10 @@ public struct Raft: Equatable, Sendable {
         }
     }
 
-    /// Ends a batch: hands out everything the events since the last flush led to.
+    /// Ends a batch, and appends the effects of all events since the last flush.
     public mutating func flush(into effects: inout [Effect]) {
         if role == .leader { flushLeader() }
-        // Most batches are flushed once more than they have to say.
+        // Return early, because the last flush of most batches has no output.
         guard !pending.isEmpty || disk.handedIndex < log.lastIndex else { return }
         effects.append(contentsOf: pending.effects)
         if let persist = takePersist() { effects.append(.persist(persist)) }
@@ -304,7 +308,7 @@ public struct Raft: Equatable, Sendable {
         pending.sends.append(message(to: peer, body))
     }
 
-    /// Sends once everything this batch and earlier ones changed is on disk.
+    /// Sends a message once all changes of this and earlier batches are durable.
     mutating func sendWhenDurable(_ body: Message.Body, to peer: MemberID) {
         if disk.isIdle, !hasUnpersistedChanges {
             send(body, to: peer)
@@ -313,7 +317,7 @@ public struct Raft: Equatable, Sendable {
         }
     }
 
-    /// Sends once the current term is on disk; entries may still be under way.
+    /// Sends a message once the current term is durable. Entry writes may still be in flight.
     mutating func sendWhenTermDurable(_ body: Message.Body, to peer: MemberID) {
         if !pending.hardStateChanged, disk.isHardStateDurable {
             send(body, to: peer)
@@ -329,11 +333,13 @@ public struct Raft: Equatable, Sendable {
 
     // MARK: - Terms and roles
 
-    /// Adopts a term; promises of the old one that haven't left are dropped, for the entries
-    /// behind them may never reach the disk.
+    /// Sets the term and vote. A new term drops the unsent acknowledgements and votes of the old
+    /// one, because the entries that they depend on may never become durable.
     mutating func setTerm(_ newTerm: Term, vote newVote: MemberID?) {
-        precondition(newTerm >= term, "a term never decreases")
-        precondition(newTerm > term || vote == nil || newVote == vote, "one vote in a term")
+        precondition(newTerm >= term, "the term must not decrease")
+        precondition(
+            newTerm > term || vote == nil || newVote == vote,
+            "a member must vote only once per term")
         if newTerm > term { pending.durableSends.removeAll() }
         guard newTerm != term || newVote != vote else { return }
         term = newTerm

@@ -1,26 +1,26 @@
-//  RaftCore: consensus as a value.
+// RaftCore: consensus as a value type.
 //
-//  `Raft` is the Raft algorithm of Ongaro's thesis ("Consensus: Bridging Theory and Practice",
-//  2014) as a state machine without I/O: no clock, no randomness but a seeded stream, no threads.
-//  Events go in through `step`, `propose` and `read`; `flush` hands out what they led to. A shell
-//  (`Replica`, then a server or a simulator) carries the effects out and reports back.
+// `Raft` implements the algorithm of Ongaro's thesis ("Consensus: Bridging Theory and Practice",
+// 2014) as a state machine without I/O, clocks or threads. Its only randomness is a seeded stream.
+// `step`, `propose` and `read` take input, and `flush` returns the resulting effects. A shell
+// (`Replica`, inside a server or the simulator) executes the effects and reports their results.
 //
-//  What it promises
-//  - Election safety, log matching, leader completeness (thesis 3.4–3.6), also across membership
-//    changes of one server at a time (chapter 4).
-//  - A message that must not be sent before something is on disk exists only inside the `Persist`
-//    effect that puts it there. The leader's own log write is not awaited before it sends: its disk
-//    is one more match index (thesis 10.2.1).
-//  - Entries form a hash chain; a follower whose chain differs from its leader's at the same
-//    (index, term) is told so instead of silently carrying a different history.
+// Guarantees
+// - Election safety, log matching and leader completeness (thesis 3.4–3.6), also across
+//   single-server membership changes (chapter 4).
+// - A message that depends on a write exists only inside that write's `Persist` effect. The leader
+//   sends entries without waiting for its own write, and treats its disk as one more match index
+//   (thesis 10.2.1).
+// - Entries form a hash chain. A follower whose chain differs from its leader's at the same index
+//   and term reports this, instead of silently keeping a different history.
 //
-//  What it doesn't do
-//  - It never sees entry bytes, only their size and digest. `Replica` owns the bytes.
-//  - Reads are never served from a leader lease: fast failover by evidence (see
-//    `Raft+Election.swift`) would make leases unsafe. They use numbered ReadIndex rounds.
-//  - Joint consensus is not implemented; one server changes at a time.
+// Limits
+// - It sees only the size and digest of an entry. `Replica` owns the payloads.
+// - Reads use numbered ReadIndex rounds and never a leader lease, which fast failover on evidence
+//   (see `Raft+Election.swift`) would make unsafe.
+// - Joint consensus is not implemented, so one server changes at a time.
 //
-//  Time is a count of microseconds on the member's monotonic clock; only differences matter.
+// Time is measured in microseconds on the member's monotonic clock. Only differences matter.
 
 /// A member's identity: unique in the cluster's whole history, never reused, never zero.
 public typealias MemberID = UInt64
@@ -28,16 +28,16 @@ public typealias MemberID = UInt64
 public typealias Term = UInt64
 /// A position in the replicated log. The first entry has index 1.
 public typealias LogIndex = UInt64
-/// A point or span on the member's monotonic clock, in microseconds.
+/// A point in time or a duration on the member's monotonic clock, in microseconds.
 public typealias Microseconds = UInt64
 
-/// What distinguishes one prefix of the log from every other.
+/// Uniquely identifies a prefix of the log.
 public struct LogPosition: Equatable, Hashable, Sendable {
-    /// Index of the last entry of the prefix.
+    /// The index of the prefix's last entry.
     public var index: LogIndex
-    /// Term of that entry.
+    /// The term of the prefix's last entry.
     public var term: Term
-    /// Hash over every entry up to it: h(previous chain, index, term, digest of the bytes).
+    /// The hash of all entries in the prefix: h(previous chain, index, term, payload digest).
     public var chain: UInt64
 
     /// Creates a position.
@@ -49,8 +49,8 @@ public struct LogPosition: Equatable, Hashable, Sendable {
 
     /// The position before the first entry.
     public static let zero = LogPosition(index: 0, term: 0, chain: 0)
-    /// Where the log of a member begins that joins a cluster: nobody's entries fit behind it, so that
-    /// the leader has to send a snapshot.
+    /// The log base of a member that joins a cluster. It matches no other log, so the leader must
+    /// send a snapshot.
     public static let joining = LogPosition(index: 0, term: 0, chain: 1)
 }
 
@@ -58,7 +58,7 @@ public struct LogPosition: Equatable, Hashable, Sendable {
 public struct HardState: Equatable, Sendable {
     /// The latest term the member has seen.
     public var term: Term
-    /// Whom it voted for in that term.
+    /// The candidate that the member voted for in that term.
     public var vote: MemberID?
 
     /// Creates a hard state.
@@ -68,9 +68,9 @@ public struct HardState: Equatable, Sendable {
     }
 }
 
-/// A prefix of the log that a snapshot replaces, with the configuration in force at its end.
+/// The prefix of the log that a snapshot replaces, with the configuration in effect at its end.
 public struct SnapshotMark: Equatable, Sendable {
-    /// Where the prefix ends.
+    /// The last entry that the snapshot covers.
     public var position: LogPosition
     /// The cluster's configuration at that point (thesis 5.1: it is part of the snapshot).
     public var configuration: Configuration
@@ -82,37 +82,38 @@ public struct SnapshotMark: Equatable, Sendable {
     }
 }
 
-/// How a member behaves in time and how much it keeps in flight.
+/// A member's timeouts and flow-control limits.
 public struct RaftSettings: Equatable, Sendable {
-    /// How often a leader makes itself heard.
+    /// The interval between a leader's heartbeats.
     public var heartbeatIntervalMicroseconds: Microseconds = 100_000
     /// How long a follower waits for its leader, and a leader for a quorum. After a failed election
     /// the wait is drawn from [1, 2) times this.
     public var electionTimeoutMicroseconds: Microseconds = 1_000_000
-    /// Append messages that may be unacknowledged towards one peer. Few: what comes meanwhile
-    /// gathers, and one message for many entries costs everybody less than one for each (64
-    /// connections with a put each: 87 µs of CPU a put with 256, 73 with 4). Not one: towards a distant
-    /// peer an entry would wait for a whole round trip before it leaves.
+    /// The maximum number of unacknowledged appends per peer.
+    ///
+    /// A small window makes entries accumulate into larger messages, which cost less CPU (64
+    /// connections with one put each: 87 µs per put with a window of 256, 73 µs with 4). With a
+    /// window of 1, an entry for a distant peer would wait a whole round trip before being sent.
     public var maxInflightMessages = 4
-    /// Entry bytes that may be unacknowledged towards one peer.
+    /// The maximum number of unacknowledged entry bytes per peer.
     public var maxInflightBytes = 8 << 20
-    /// Entry bytes in one append message; a single larger entry still travels alone.
+    /// The maximum number of entry bytes in one append. A larger entry is sent alone.
     public var maxMessageBytes = 512 << 10
-    /// Entries in one append message.
+    /// The maximum number of entries in one append.
     public var maxMessageEntries = 4_096
-    /// Proposed but uncommitted entry bytes beyond which a leader refuses proposals.
+    /// The total size of uncommitted entries at which a leader rejects proposals.
     public var maxUncommittedBytes = 64 << 20
-    /// Read batches that may wait for a round; more are refused.
+    /// The maximum number of read batches that wait for a round. Further ones fail.
     public var maxPendingReads = 4_096
-    /// Reads in a second from which on only as many voters are asked as complete a quorum.
+    /// The read rate at which the leader sends read rounds to only a quorum of the voters.
     public var manyReadsPerSecond = 8_000
-    /// How long reads wait for these before everyone is asked.
+    /// How long reads wait for that quorum before the round is sent to all voters.
     public var readPatienceMicroseconds: Microseconds = 10_000
-    /// Size of the bytes of a no-op entry, which the leader appends without being asked.
+    /// The payload size of the no-op entry that a new leader appends.
     public var noOpByteCount: UInt32 = 0
-    /// Digest of those bytes.
+    /// The payload digest of the no-op entry.
     public var noOpDigest: UInt64 = 0
 
-    /// The defaults, which are etcd's where etcd has them.
+    /// Creates the default settings, which match etcd's where it has an equivalent.
     public init() {}
 }

@@ -12,7 +12,7 @@ package struct RandomStream: Equatable, Sendable {
         return z ^ (z >> 31)
     }
 
-    /// A number in `range`; the bias of the fold is below 2⁻⁴⁰ for the spans used here.
+    /// Returns a number in `range`. The bias is below 2⁻⁴⁰ for the ranges used here.
     package mutating func next(in range: Range<UInt64>) -> UInt64 {
         let span = range.upperBound - range.lowerBound
         return range.lowerBound + next().multipliedFullWidth(by: span).high

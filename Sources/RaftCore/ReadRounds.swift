@@ -1,18 +1,19 @@
-/// Reads that wait for proof that their leader still led after they arrived (thesis 6.4).
+/// The reads that wait for confirmation that this member was still the leader after they arrived
+/// (thesis 6.4).
 ///
-/// Round (term, n) covers the reads received before n was sent. Appends and heartbeats carry the
-/// newest n and their answers echo it; once a quorum of voters echoed n or more, no other leader
-/// can have committed anything before those reads arrived. Numbers start anew in each term,
-/// and answers of another term are dropped before they get here.
+/// Round n of a term covers the reads received before n was sent. Appends and heartbeats carry the
+/// newest n, and their responses echo it. Once a quorum of voters has echoed at least n, no other
+/// leader can have committed anything before those reads arrived. Round numbers restart in each
+/// term, and responses of other terms are dropped before they get here.
 struct ReadRounds: Equatable, Sendable {
     struct Read: Equatable, Sendable {
         var context: UInt64
-        /// The member that asked; this one itself or a follower that forwarded.
+        /// The member that requested the read index: the leader itself or a follower.
         var origin: MemberID
-        /// How many clients' reads it stands for.
+        /// The number of client reads in the batch.
         var calls: Int
         var index: LogIndex
-        /// When it got here.
+        /// When the leader received the request.
         var receivedAt: Microseconds
     }
     private struct Waiting: Equatable, Sendable {
@@ -22,9 +23,9 @@ struct ReadRounds: Equatable, Sendable {
 
     /// The newest round sent.
     private(set) var current: UInt64 = 0
-    /// Clients' reads that came since the last heartbeat.
+    /// The number of client reads since the last heartbeat.
     private(set) var callsSinceHeartbeat = 0
-    /// Reads no round covers yet.
+    /// The reads that no round covers yet.
     private(set) var unsent: [Read] = []
     private var waiting: [Waiting] = []
 
@@ -35,7 +36,7 @@ struct ReadRounds: Equatable, Sendable {
         callsSinceHeartbeat += read.calls
     }
 
-    /// Opens a round over all reads that have none; nil when there are none.
+    /// Starts a round for all unsent reads and returns its number, or nil if there are none.
     mutating func begin() -> UInt64? {
         guard !unsent.isEmpty else { return nil }
         current += 1
@@ -44,23 +45,24 @@ struct ReadRounds: Equatable, Sendable {
         return current
     }
 
-    /// Opens a round without reads, so that the answers to a heartbeat can be told from others.
+    /// Starts a round without reads, so that the responses to a heartbeat can be distinguished from
+    /// earlier ones.
     mutating func beginHeartbeat() {
         current += 1
         callsSinceHeartbeat = 0
     }
 
-    /// Since when the oldest read waits that a round covers.
+    /// The arrival time of the oldest read that waits for its round.
     var oldestSince: Microseconds? { waiting.first?.read.receivedAt }
 
-    /// Takes out the reads whose round is confirmed.
+    /// Removes and returns the reads whose round is confirmed.
     mutating func confirm(through round: UInt64) -> [Read] {
         let done = waiting.prefix { $0.round <= round }.map(\.read)
         waiting.removeFirst(done.count)
         return done
     }
 
-    /// Takes out every read: leadership ended.
+    /// Removes and returns all reads, when leadership ends.
     mutating func removeAll() -> [Read] {
         let all = waiting.map(\.read) + unsent
         self = ReadRounds()

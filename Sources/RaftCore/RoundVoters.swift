@@ -1,14 +1,15 @@
-/// Which voters a leader asks to confirm a read round.
+/// Chooses the voters to which a leader sends a read round.
 ///
-/// While reads are few everyone is asked, and the first answers that complete a quorum count. When they
-/// are many only as many voters are asked as complete one: waking the others costs more than their
-/// answers are worth (three members on two cores, 64 connections with a read each: 37.6 µs of CPU a read
-/// with everyone asked, 29.6 with a quorum; with 2 connections a quorum alone is 18 % slower). Each
-/// heartbeat asks everyone anyway, and who answered it first is asked until the next.
+/// At a low read rate, all voters get the round, and the first quorum of responses confirms it. At
+/// a high rate, only enough voters for a quorum get it, because waking the others costs more than
+/// it saves (three members on two cores, 64 connections with one read each: 37.6 µs of CPU per read
+/// with all voters, 29.6 µs with a quorum; with 2 connections, a quorum alone is 18 % slower).
+/// Heartbeats still go to all voters, and the fastest to respond are chosen until the next
+/// heartbeat.
 struct RoundVoters: Equatable, Sendable {
-    /// The voters to ask; nil means everyone.
+    /// The voters that get read rounds, or nil for all.
     private(set) var chosen: [MemberID]?
-    /// Voters in the order in which they answered the last heartbeat.
+    /// The peers in the order in which they responded to the last heartbeat.
     private var quickest: [MemberID] = []
     private var heartbeatRound: UInt64 = 0
 
@@ -17,11 +18,11 @@ struct RoundVoters: Equatable, Sendable {
         quickest.append(peer)
     }
 
-    /// A heartbeat with a round of its own is about to leave.
+    /// Chooses the voters, just before a heartbeat with its own round is sent.
     ///
     /// - Parameters:
-    ///   - isBusy: whether many reads came since the last one.
-    ///   - count: the number of others that complete a quorum.
+    ///   - isBusy: Whether the read rate since the last heartbeat was high.
+    ///   - count: The number of peers needed to complete a quorum.
     mutating func choose(
         _ count: Int, of configuration: Configuration, isBusy: Bool, heartbeatRound: UInt64
     ) {

@@ -2,9 +2,9 @@ import Testing
 
 @testable import RaftCore
 
-@Suite("What a leader knows of its peers")
+@Suite("A leader's progress table")
 struct ProgressTableTests {
-    @Test("peers come and go, and are told in order")
+    @Test("peers can be added and removed, and are listed in ascending order")
     func members() {
         var table = ProgressTable()
         for member in [9, 2, 5, 7] as [MemberID] {

@@ -1,11 +1,11 @@
 import RaftCore
 
-/// Members without a shell: messages lie in a list until they are delivered, writes in another
-/// until they are synced, and time moves only when told.
+/// A cluster of bare Raft state machines. Messages and writes are queued until a test delivers or
+/// syncs them, and time advances only on request.
 struct RaftCluster {
     struct Node {
         var raft: Raft
-        /// What a crash leaves: the state as of the last synced write.
+        /// The state that survives a crash, as of the last synced write.
         var platter: Platter
         var pendingWrites: [Persist] = []
         var holdsDisk = false
@@ -20,7 +20,7 @@ struct RaftCluster {
     private(set) var nodes: [MemberID: Node] = [:]
     private(set) var network: [Message] = []
     private(set) var now: Microseconds = 1_000_000
-    /// Everything that happened, one line each.
+    /// One line for each event so far.
     var transcript: [String] = []
     let configuration: Configuration
     let settings: RaftSettings
@@ -49,14 +49,15 @@ struct RaftCluster {
 
     subscript(id: MemberID) -> Raft { nodes[id]!.raft }
 
-    // MARK: - Doing
+    // MARK: - Driving members
 
     mutating func step(_ event: Event, on id: MemberID) {
         nodes[id]!.raft.step(event, now: now)
         flush(id)
     }
 
-    /// Events that a member works through before it sends anything, with a proposal before them.
+    /// Makes a proposal and steps through `events`, all in one batch before the member sends
+    /// anything.
     mutating func proposeAndStep(_ events: [Event], on id: MemberID) {
         nextDigest += 1
         _ = nodes[id]!.raft.propose(
@@ -81,7 +82,7 @@ struct RaftCluster {
             case .readLog(let peer, let range):
                 note("n\(id) reads \(range.lowerBound)..\(range.upperBound) for n\(peer)")
             case .sendSnapshot(let peer): note("n\(id) snapshot to n\(peer)")
-            // Nobody joins here.
+            // No member joins in these tests.
             case .wantSnapshot: break
             case .restoreSnapshot(let mark): note("n\(id) restores \(mark.position.index)")
             case .becameLeader(let term, _): note("n\(id) leads term \(term)")
@@ -117,7 +118,7 @@ struct RaftCluster {
         }
         guard let entries = persist.entries else { return }
         for index in entries {
-            // A write that was truncated meanwhile is followed by the one that says so.
+            // If the entries were truncated meanwhile, a later write records the truncation.
             guard index <= raft.lastIndex else { break }
             nodes[id]!.platter.entries.append(raft.metadata(at: index))
         }
@@ -141,7 +142,7 @@ struct RaftCluster {
         flush(id)
     }
 
-    /// Lets a member's next deadline come.
+    /// Advances the time to a member's next deadline and fires its timer.
     mutating func timeout(_ id: MemberID) {
         now = max(now, nodes[id]!.raft.nextDeadline)
         step(.timer, on: id)
@@ -156,12 +157,12 @@ struct RaftCluster {
 
     // MARK: - The network
 
-    /// Delivers what lies there and what that leads to, unless `isLost` says otherwise.
+    /// Delivers messages until none is left, dropping those for which `isLost` returns true.
     mutating func deliver(losing isLost: (Message) -> Bool = { _ in false }) {
         var rounds = 0
         while !network.isEmpty {
             rounds += 1
-            precondition(rounds < 10_000, "the members never come to rest")
+            precondition(rounds < 10_000, "the members never stop sending messages")
             let message = network.removeFirst()
             if isLost(message) { continue }
             deliverOne(message)
@@ -179,7 +180,7 @@ struct RaftCluster {
         return network
     }
 
-    /// Elects a member whatever the clock says.
+    /// Makes a member the leader, by a transfer or by advancing the time.
     mutating func elect(_ id: MemberID) {
         for other in nodes.keys.sorted() where nodes[other]!.raft.isLeader && other != id {
             step(.transferLeadership(to: id), on: other)
@@ -192,7 +193,7 @@ struct RaftCluster {
         precondition(self[id].isLeader, "the election of n\(id) failed")
     }
 
-    // MARK: - Showing
+    // MARK: - Transcript
 
     /// The whole state of a member on one line.
     func state(_ id: MemberID) -> String {

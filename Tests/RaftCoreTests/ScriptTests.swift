@@ -2,8 +2,8 @@ import Foundation
 import RaftCore
 import Testing
 
-/// Runs the golden scripts: each file is named after a behaviour and holds commands, `----` and the
-/// transcript expected. With MARTLET_UPDATE_SCRIPTS=1 the transcripts are written anew.
+/// Runs the golden scripts. Each file is named after a behaviour and holds commands, `----` and the
+/// expected transcript. Set MARTLET_UPDATE_SCRIPTS=1 to regenerate the transcripts.
 @Suite("Golden scripts")
 struct ScriptTests {
     static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
@@ -12,10 +12,10 @@ struct ScriptTests {
         (try? FileManager.default.contentsOfDirectory(atPath: folder.path))?
         .filter { $0.hasSuffix(".txt") }.sorted() ?? []
 
-    @Test("there are scripts")
+    @Test("the script files are found")
     func exist() { #expect(Self.names.count >= 6) }
 
-    @Test("a script tells what it should", arguments: names)
+    @Test("each script produces its recorded transcript", arguments: names)
     func script(name: String) throws {
         let file = Self.folder.appendingPathComponent(name)
         let text = try String(contentsOf: file, encoding: .utf8)
@@ -28,7 +28,7 @@ struct ScriptTests {
     }
 }
 
-/// Carries a script out and writes it anew with what happened.
+/// Runs a script and returns it with the actual transcript.
 struct ScriptRunner {
     private var cluster = RaftCluster(voters: 1)
     private var isCut: Set<[MemberID]> = []

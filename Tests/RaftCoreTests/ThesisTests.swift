@@ -3,7 +3,7 @@ import Testing
 @testable import RaftCore
 
 /// One test or more for each rule of the thesis, by section.
-@Suite("Raft by the thesis")
+@Suite("The rules of the Raft thesis")
 struct ThesisTests {
     func elected(voters: Int = 3, leader: MemberID = 1) -> RaftCluster {
         var cluster = RaftCluster(voters: voters)
@@ -31,7 +31,7 @@ struct ThesisTests {
         #expect(said3.map(\.body) == [.voteResponse(granted: true)])
     }
 
-    @Test("3.4: a vote of an older term elects nobody")
+    @Test("3.4: a vote from an earlier term does not elect a candidate")
     func oldVote() {
         var cluster = RaftCluster(voters: 3)
         cluster.timeout(1)
@@ -47,7 +47,7 @@ struct ThesisTests {
         #expect(cluster[1].role == .leader)
     }
 
-    @Test("3.5: a delayed append doesn't shorten a log that a newer one extended")
+    @Test("3.5: a delayed append does not truncate entries that a newer one added")
     func delayedAppend() throws {
         var cluster = elected()
         _ = cluster.propose(1)
@@ -62,14 +62,14 @@ struct ThesisTests {
         #expect(cluster[2].lastIndex == length)
     }
 
-    @Test("3.5: a follower commits what it was shown, not what it happens to hold")
+    @Test("3.5: a follower commits only up to the last entry that matched the leader's")
     func commitsMatched() {
         var cluster = elected(leader: 3)
         _ = cluster.propose(3)
         _ = cluster.propose(3)
         _ = cluster.takeMessages()
         #expect(cluster[3].commitIndex == 1 && cluster[3].lastIndex == 3)
-        // A new leader has the first of the two, and something else in place of the second.
+        // The new leader has the first of the two entries, but a different second one.
         let probe = Message(
             from: 1, to: 3, term: cluster[3].term + 1,
             body: .append(
@@ -79,7 +79,7 @@ struct ThesisTests {
         #expect(cluster[3].commitIndex == 2)
     }
 
-    @Test("3.5: a follower acknowledges what matched, not what it happens to hold")
+    @Test("3.5: a follower acknowledges only the entries that matched the leader's")
     func acknowledgesMatched() {
         var cluster = elected()
         // n3 gets an entry that is never committed, in a term of its own.
@@ -99,13 +99,13 @@ struct ThesisTests {
         cluster.deliverOne(probe)
         let answer = cluster.takeMessages().last
         guard case .appendResponse(let response)? = answer?.body else {
-            Issue.record("no answer")
+            Issue.record("the follower sent no append response")
             return
         }
         #expect(response.outcome == .matched(2) || response.outcome == .matched(1))
     }
 
-    @Test("3.6.1: the last term decides before the last index")
+    @Test("3.6.1: logs are compared by last term, then by last index")
     func upToDate() {
         var log = EntryLog(base: .zero, configuration: Configuration(voters: [1]))
         log.append(EntryMetadata(term: 2, digest: 1, byteCount: 1))
@@ -132,14 +132,14 @@ struct ThesisTests {
                 body: .appendResponse(
                     .init(outcome: .matched(index), round: 0, wantsCommits: false)))
         }
-        // Entry 2, of term 1, is on a majority now, and still could be overwritten.
+        // Entry 2, of term 1, is now on a majority, but could still be overwritten.
         cluster.deliverOne(matched(2))
         #expect(cluster[1].commitIndex == 0)
         cluster.deliverOne(matched(3))
         #expect(cluster[1].commitIndex == 3)
     }
 
-    @Test("3.10: the target of a hand-over campaigns only with its log on disk")
+    @Test("3.10: a transfer target campaigns only once its log is durable")
     func transferWaitsForDisk() {
         var cluster = elected()
         cluster.holdDisk(3, true)
@@ -156,7 +156,7 @@ struct ThesisTests {
             })
     }
 
-    @Test("4.1: one change at a time, of one voter, and only behind an entry of this term")
+    @Test("4.1: membership changes one voter at a time, after a commit in the leader's term")
     func membershipRules() {
         var cluster = elected()
         let bigger = Configuration(voters: [1, 2, 3, 4])
@@ -189,12 +189,12 @@ struct ThesisTests {
         #expect(cluster[1].configuration.voters == [1, 2, 3])
     }
 
-    @Test("4.2.2: a removed leader doesn't count itself, and hands over when it is gone")
+    @Test("4.2.2: a removed leader is not part of the quorum, and transfers leadership on commit")
     func removedLeader() {
         var cluster = elected()
         _ = cluster.propose(1, Configuration(voters: [2, 3]))
         let messages = cluster.takeMessages()
-        // Its own disk and one follower are no quorum of {2, 3}.
+        // Its own disk and one follower are not a quorum of {2, 3}.
         for message in messages where message.to == 2 { cluster.deliverOne(message) }
         cluster.deliver()
         #expect(cluster[1].commitIndex == 1 && cluster[1].isLeader)
@@ -202,29 +202,32 @@ struct ThesisTests {
         cluster.deliver()
         #expect(!cluster[1].isLeader)
         #expect(cluster[1].commitIndex == 2)
-        #expect(cluster[2].isLeader || cluster[3].isLeader, "it hands over, and no time passes")
+        #expect(
+            cluster[2].isLeader || cluster[3].isLeader, "the transfer must not wait for a timeout")
     }
 
     @Test(
-        "4.2.2: a removed leader hands over to one that has all that others were sent",
+        "4.2.2: a removed leader transfers leadership to the voter that was sent the most entries",
         arguments: [[3, 4, 2], [4, 5, 3], [5, 3, 2], [2, 3, 4]] as [[MemberID]])
     func removedLeaderUnderLoad(answering: [MemberID]) {
         var cluster = elected(voters: 5)
         _ = cluster.propose(1, Configuration(voters: [2, 3, 4, 5]))
         for message in cluster.takeMessages() { cluster.deliverOne(message) }
         let answers = cluster.takeMessages()
-        // Each that answers is sent the new entry at once; the last answer commits the removal.
+        // Each responder is sent the new entry immediately, and the last response commits the
+        // removal.
         cluster.proposeAndStep(
             answering.map { peer in .receive(answers.first { $0.from == peer }!) }, on: 1)
         cluster.deliver()
         #expect(!cluster[1].isLeader && cluster[1].commitIndex == 2)
-        #expect(answering.contains { cluster[$0].isLeader }, "and no time passes")
+        #expect(
+            answering.contains { cluster[$0].isLeader }, "the transfer must not wait for a timeout")
     }
 
     @Test("4.2.2: a member that an uncommitted entry removes campaigns, without counting itself")
     func removedCandidate() {
         var cluster = elected(voters: 2)
-        // The entry that leaves only n2 stays with n1, which then loses its leadership.
+        // Only n1 has the entry that removes it, and then it loses its leadership.
         _ = cluster.propose(1, Configuration(voters: [2]))
         _ = cluster.takeMessages()
         cluster.pass(3_000_000)
@@ -234,14 +237,14 @@ struct ThesisTests {
         cluster.pass(3_000_000)
         cluster.timeout(2)
         cluster.deliver()
-        #expect(!cluster[2].isLeader, "n1 must refuse: its log is newer")
+        #expect(!cluster[2].isLeader, "n1 must reject the vote, because its log is newer")
         cluster.pass(3_000_000)
         cluster.timeout(1)
-        #expect(cluster[1].role == .preCandidate, "its own vote is no quorum")
+        #expect(cluster[1].role == .preCandidate, "n1's own vote must not be counted")
         cluster.deliver()
-        #expect(cluster[2].commitIndex >= 2, "n2 learned from n1 that it is alone")
+        #expect(cluster[2].commitIndex >= 2, "n2 must commit the removal of n1")
         cluster.pass(3_000_000)
-        #expect(cluster[1].nextDeadline == .max, "its work is done; it would win again and again")
+        #expect(cluster[1].nextDeadline == .max, "n1 must stop campaigning after its removal")
         cluster.timeout(2)
         cluster.deliver()
         #expect(cluster[2].isLeader)
@@ -258,10 +261,10 @@ struct ThesisTests {
         cluster.timeout(1)
         cluster.deliver { $0.from == 2 || $0.to == 2 || $0.body.isAppend && $0.to == 3 }
         #expect(cluster[1].isLeader && cluster[4].lastIndex == 2 && cluster[3].lastIndex == 1)
-        // n1 is gone for good. n2 needs n3 and n4; n4 has a newer log, and is no voter by it.
+        // n1 fails permanently. n2 needs n3 and n4, but n4 has a newer log, in which it is not a
+        // voter.
         func isLost(_ message: Message) -> Bool { message.from == 1 || message.to == 1 }
-        // n2 learns that nobody follows it, asks in vain, and n4 takes its place for a moment, until it
-        // hands over.
+        // n2 steps down and loses an election. Then n4 is elected and transfers its leadership.
         for id in [2, 2, 4] as [MemberID] {
             cluster.pass(3_000_000)
             cluster.timeout(id)
@@ -271,7 +274,7 @@ struct ThesisTests {
         #expect(cluster[4].role == .follower)
     }
 
-    @Test("6.2: a leader that hears no majority for an election timeout steps down")
+    @Test("6.2: a leader steps down after an election timeout without a majority")
     func checkQuorum() {
         var cluster = elected()
         cluster.pass(2_100_000)
@@ -279,7 +282,7 @@ struct ThesisTests {
         #expect(cluster[1].role == .follower)
     }
 
-    @Test("6.4: a new leader doesn't answer reads before its no-op is committed")
+    @Test("6.4: a new leader serves no reads before its no-op is committed")
     func freshLeaderRead() {
         var cluster = elected()
         _ = cluster.propose(1)
@@ -301,7 +304,7 @@ struct ThesisTests {
         #expect(cluster.transcript.contains("n3 read 5 at 3"))
     }
 
-    @Test("9.6: a member that hears its leader refuses pre-votes")
+    @Test("9.6: a member in contact with its leader rejects pre-votes")
     func stickiness() {
         var cluster = elected()
         cluster.timeout(1)
@@ -314,7 +317,7 @@ struct ThesisTests {
         #expect(cluster[2].term == cluster[1].term)
     }
 
-    @Test("3.5: a peer that connects to a new leader is asked from the end of the log backwards")
+    @Test("3.5: a new leader probes a reconnected peer from the end of the log")
     func connectsLate() {
         var cluster = elected()
         for _ in 0..<10 { _ = cluster.propose(1) }
@@ -341,9 +344,9 @@ struct ThesisTests {
     }
 }
 
-@Suite("Bookkeeping")
+@Suite("Raft's log and quorum bookkeeping")
 struct BookkeepingTests {
-    @Test("what recovery writes once more isn't durable before it says so")
+    @Test("recovered entries are not durable until the recovery write completes")
     func recoveryWrite() {
         var queue = DurabilityQueue(durableIndex: 3, lastIndex: 5)
         #expect(queue.durableIndex == 3 && queue.handedIndex == 5)
@@ -353,7 +356,7 @@ struct BookkeepingTests {
         #expect(queue.isHardStateDurable && queue.isIdle)
     }
 
-    @Test("a truncation lowers what writes under way may claim")
+    @Test("a truncation lowers the index that writes in flight make durable")
     func asynchronousABA() {
         var queue = DurabilityQueue(durableIndex: 4, lastIndex: 4)
         queue.complete(token: DurabilityQueue.recoveryToken)
@@ -371,7 +374,7 @@ struct BookkeepingTests {
         #expect(queue.durableIndex == 5)
     }
 
-    @Test("logs that differ anywhere have different chains")
+    @Test("logs that differ in any entry have different hash chains")
     func chains() {
         func chain(_ entries: [(Term, UInt64)]) -> UInt64 {
             var log = EntryLog(base: .zero, configuration: Configuration(voters: [1]))
@@ -387,7 +390,8 @@ struct BookkeepingTests {
         #expect(Set(all.map(chain)).count == all.count)
     }
 
-    @Test("a follower whose history differs under the same term is told", arguments: [1, 2])
+    @Test(
+        "a follower reports a history that differs at the same index and term", arguments: [1, 2])
     func divergence(index: LogIndex) throws {
         var cluster = RaftCluster(voters: 3)
         cluster.elect(1)
@@ -414,11 +418,11 @@ struct BookkeepingTests {
         #expect(configuration.quorumIndex { $0 } == LogIndex(size - configuration.quorumSize + 1))
     }
 
-    @Test("a quorum has reached the middle of all indexes, equal or not", arguments: 0...5)
+    @Test("the quorum index is the median of the voters' indexes, including ties", arguments: 0...5)
     func quorumIndexes(size: Int) {
         let configuration = Configuration(voters: (0..<size).map { MemberID($0 + 1) })
         let values = 4
-        // Each choice of one of four values for each voter, as the digits of a number.
+        // Enumerate all assignments of four values to the voters, as the digits of a number.
         for choice in 0..<(0..<size).reduce(1, { product, _ in product * values }) {
             var digits = choice
             let indexes = (0..<size).map { _ in
