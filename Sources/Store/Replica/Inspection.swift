@@ -2,65 +2,66 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// What a harness may look at. Nothing here but `spoilState` changes a replica, and all but `stateBytes` is
-/// cheap enough to be looked at after each event.
+/// Accessors for the simulator and tests. Only `spoilState` changes a replica, and all but
+/// `stateBytes` are cheap enough to call after each event.
 extension Replica {
-    /// The member's term.
+    /// The current term.
     package var term: Term { node.core.term }
-    /// Whom it voted for in this term.
+    /// The candidate that this member voted for in the current term.
     package var vote: MemberID? { node.core.vote }
-    /// Its role.
+    /// The current Raft role.
     package var role: Raft.Role { node.core.role }
-    /// Whether it leads.
+    /// Whether this member is the leader.
     package var isLeader: Bool { node.core.isLeader }
-    /// The leader of its term, when known.
+    /// The leader of the current term, if known.
     package var leader: MemberID? { node.core.leader }
-    /// Everything up to here is on its disk, as it believes.
+    /// The last index that this member considers durable.
     package var durableIndex: LogIndex { node.core.durableIndex }
-    /// How far each peer's durable log agrees with this leader's.
+    /// Each peer's match index, if this member is the leader.
     package var peerMatches: [(member: MemberID, match: LogIndex)] { node.core.peerMatches }
-    /// What it knows to be committed.
+    /// The highest index known to be committed.
     package var commitIndex: LogIndex { node.core.commitIndex }
-    /// What it has applied.
+    /// The index of the last applied entry.
     package var appliedIndex: LogIndex { node.store.appliedIndex }
-    /// Its last log entry.
+    /// The index of the last log entry.
     package var lastIndex: LogIndex { node.core.lastIndex }
-    /// What its newest snapshot covers.
+    /// The last index that the newest snapshot covers.
     package var snapshotIndex: LogIndex { node.core.snapshot.position.index }
     /// The position of an entry, nil outside the log.
     package func position(at index: LogIndex) -> LogPosition? { node.core.position(at: index) }
-    /// The configuration in force.
+    /// The current configuration.
     package var configuration: Configuration { node.core.configuration }
-    /// Index of the entry that brought it.
+    /// The index of the current configuration's entry.
     package var configurationIndex: LogIndex { node.core.configurationIndex }
-    /// The change of the voters that this leader may propose at any moment.
+    /// The change of the voters that this leader is holding and may propose at any time.
     package var heldChange: MembershipChange? { membership.heldChange }
-    /// Number of configurations in the log behind an index.
+    /// Returns the number of configurations in the log after an index.
     package func configurations(behind index: LogIndex) -> Int {
         node.core.configurations(behind: index)
     }
-    /// Rolling hash over everything applied.
+    /// The rolling hash of all applied changes.
     package var stateHash: UInt64 { node.store.stateHash }
-    /// Revision of the map.
+    /// The store's revision.
     package var revision: Int64 { node.store.revision }
-    /// What the map counts towards the quota.
+    /// The bytes that the store counts towards the quota.
     package var logicalBytes: UInt64 { node.store.logicalBytes }
-    /// Members that were removed; their ids are never used again.
+    /// The IDs of removed members, which are never reused.
     package var removedMemberIDs: [MemberID] { node.store.removedMemberIDs }
-    /// Whether the cluster knows this member's name and client URLs.
+    /// Whether the store has this member's name and client URLs.
     package var hasAnnouncedItself: Bool {
         node.store.members.contains {
             $0.id == node.id && $0.name == announcer.attributes.name
                 && $0.clientURLs == announcer.attributes.clientURLs
         }
     }
-    /// Calls that wait here.
+    /// The number of pending requests.
     package var waitingCalls: Int {
         writes.pending.count + reads.pending.count + leases.pendingCount
             + clusterVersion.earlyCalls.count + node.queue.count
     }
 
-    /// The whole map as a snapshot would hold it: equal on two members that applied the same.
+    /// Encodes the whole store as a snapshot. The bytes are equal on members with the same applied
+    /// index.
     package mutating func stateBytes() -> [UInt8] {
         var encoder = SnapshotEncoder(node.store.takeView())
         var bytes: [UInt8] = []
@@ -70,20 +71,20 @@ extension Replica {
 }
 
 extension Replica {
-    /// Makes the state another one than its log tells, as a fault in memory would.
+    /// Corrupts the state hash, as a memory fault would.
     package mutating func spoilState() { node.store.spoil() }
-    /// Whether others say that its data is wrong.
+    /// Whether a corruption alarm applies to this member.
     package var isInDoubt: Bool { corruption.isAlarmed }
 }
 
 extension RecoveredReplica {
-    /// Term and vote as read back.
+    /// The recovered term and vote.
     package var recordedVote: RecordedVote { log.vote }
-    /// The log as read back: its base and the positions behind it.
+    /// The recovered log's base, followed by the position of each entry.
     package var logPositions: [LogPosition] { Self.chainPositions(log, metadata) }
-    /// What the log says is committed.
+    /// The commit index recorded in the log.
     package var recordedCommitIndex: LogIndex { log.commitIndex }
-    /// The configuration that the member will go by.
+    /// The configuration that the member will start with.
     package var configuration: Configuration {
         let newest = log.entries.reversed().lazy.compactMap { entry in
             (try? PeerCodec.configuration(in: entry.bytes)) ?? nil

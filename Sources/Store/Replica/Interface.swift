@@ -3,9 +3,9 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// A client's unary call.
+/// A client's unary request.
 public struct ClientRequest: Sendable {
-    /// The calls that reach the replica.
+    /// The kinds of requests that a replica handles.
     public enum Kind: Equatable, Sendable {
         /// KV.Range.
         case range
@@ -31,8 +31,8 @@ public struct ClientRequest: Sendable {
         case memberList
         /// Maintenance.HashKV.
         case hashKV
-        /// Replaces the membership: the body is a `MembershipRecord` that differs from the present
-        /// one by one voter at most. Only the leader takes it; the answer is an empty message.
+        /// Replaces the membership. The body is a `MembershipRecord` that differs from the current
+        /// one by at most one voter. Only the leader accepts it, and the response is empty.
         case changeMembership
         /// Cluster.MemberAdd, MemberRemove, MemberUpdate or MemberPromote.
         case member(MembershipChange.Kind)
@@ -40,35 +40,38 @@ public struct ClientRequest: Sendable {
         case moveLeader
         /// Maintenance.Alarm.
         case alarm
-        /// One of the calls about users and roles.
+        /// A request about users and roles.
         case auth(AuthCall)
-        /// One of the calls about what the store remembers.
+        /// A request for the change history, a confirmed commit or a last will.
         case memory(MemoryCall)
-        /// Waits until the member has applied all that was committed when the call came; the
-        /// answer is an empty message. For health checks.
+        /// Waits until the member has applied everything that was committed when the request
+        /// arrived. The response is empty. Used by health checks.
         case barrier
-        /// Looks a key up in what this member has; the answer is an empty message. For health checks.
+        /// Looks up a key in this member's local state. The response is empty. Used by health
+        /// checks.
         case probe
     }
-    /// Names the call in the answer.
+    /// Identifies the request in its response.
     public var id: RequestID
-    /// Which call.
+    /// The kind of request.
     public var kind: Kind
     /// The request message.
     public var body: [UInt8]
-    /// Who calls; nil for nobody, who may do nothing once users count.
+    /// The authenticated user, or nil for an anonymous client, which is denied once authentication
+    /// is enabled.
     public var principal: Principal?
-    /// What the entry says of the caller besides, as `EntryExtras` has it.
+    /// The encoded `EntryExtras` for the request's entry, such as the reason for the change.
     public var extras: [UInt8]
-    /// How long the client waits for the answer, counted from the event; nil if it didn't say.
+    /// The client's timeout, measured from the event, or nil if it set none.
     public var timeoutMicroseconds: Microseconds?
-    /// The connection that it came from. Connections share the member's time equally.
+    /// The connection that sent the request. Connections share the member's time equally.
     public var client: ClientID = 0
-    /// Set when the shell hands the request in again after `validate`.
+    /// Set when the shell resubmits the request after `validate`.
     public var isValidated: Bool = false
-    /// Whether apply has sent it back, because a validation rule had changed.
+    /// Whether apply has returned the request for revalidation, because a validation rule changed.
     var isRevalidation: Bool = false
-    /// How long it has waited for a cluster version; that counts against its deadline.
+    /// How long the request has waited for a cluster version. This time counts against its
+    /// deadline.
     var waitedMicroseconds: Microseconds = 0
 
     /// Creates a request.
@@ -85,13 +88,13 @@ public struct ClientRequest: Sendable {
     }
 }
 
-/// Why a call failed.
+/// The error with which a request failed.
 public struct RequestFailure: Error, Equatable, Sendable {
-    /// Code and text as etcd has them.
+    /// The status code and message, as etcd would return them.
     public var error: EtcdError
-    /// What an operator wants to know beyond that; empty when the text says it all.
+    /// Additional information for the operator, or empty if the message is enough.
     public var detail: String
-    /// What logs and traces show instead of the error's text, if that may quote a value.
+    /// The message for logs and traces, if the error's own message may quote a value.
     public var redactedMessage: String?
 
     /// Creates a failure.
@@ -101,25 +104,25 @@ public struct RequestFailure: Error, Equatable, Sendable {
     }
 }
 
-/// What the shell tells a replica.
+/// An input from the shell to a replica.
 public enum ReplicaEvent: Sendable {
-    /// The shell is ready to carry out effects.
+    /// The shell is ready to execute effects.
     case start
-    /// `nextDeadline` has come.
+    /// `nextDeadline` has been reached.
     case timer
-    /// Clients called; all requests that were complete at once make one batch.
+    /// Client requests arrived. Those that were received together form one batch.
     case requests([ClientRequest])
-    /// A client no longer waits for the answer.
+    /// A client has cancelled its request.
     case cancelled(RequestID)
-    /// The client holds too many unsent responses: its requests wait.
+    /// The client has too many unsent responses, so its requests must wait.
     case clientPaused(ClientID)
-    /// The paused client has read its responses, or is gone.
+    /// The paused client has read its responses or disconnected.
     case clientResumed(ClientID)
-    /// Whether the memory budget is used up. Large reads and watch catch-up wait while it is.
+    /// Whether the memory budget is exhausted. Large reads and watch catch-up wait while it is.
     case memoryFull(Bool)
-    /// A message on a watch stream, and whose stream it is.
+    /// A message arrived on a watch stream of this user.
     case watch(WatchStreamID, [UInt8], Principal? = nil)
-    /// The stream's client is slow: hold its events back.
+    /// The stream's client is slow, so its events must be held back.
     case watchPaused(WatchStreamID)
     /// The stream's client has caught up with what was sent.
     case watchResumed(WatchStreamID)
@@ -129,66 +132,68 @@ public enum ReplicaEvent: Sendable {
     case peerFrame(MemberID, [UInt8])
     /// The main link to a peer is up.
     case peerConnected(MemberID)
-    /// What a peer says of itself, before its link counts as up.
+    /// A peer's profile, delivered before `peerConnected`.
     case peerProfile(MemberID, PeerProfile)
-    /// What a peer has on record of this member's directory; before its link counts as up, and before any
-    /// frame of the peer's.
+    /// A peer's record of this member's data directory, delivered before `peerConnected` and before
+    /// any of the peer's frames.
     case directoryRecord(DirectoryRecord)
-    /// What the clock on the wall says, in microseconds since 1970; now and then.
+    /// A periodic reading of the wall clock, in microseconds since 1970.
     case wallClock(Microseconds)
     /// The main link to a peer broke.
     case peerDisconnected(MemberID)
-    /// The peer has no process: its port refuses connections.
+    /// The peer's process has exited: its port refuses connections.
     case peerProcessGone(MemberID)
-    /// A disk operation ended.
+    /// A disk operation completed.
     case diskCompleted(DiskCompletion)
-    /// A snapshot of this member's state was written, or could not be.
+    /// Writing a snapshot of this member's state succeeded or failed.
     case snapshotWritten(SnapshotOutcome)
-    /// A snapshot was streamed to a peer, or could not be.
+    /// Sending a snapshot to a peer succeeded or failed.
     case snapshotSent(to: MemberID, succeeded: Bool)
-    /// A snapshot was received from a leader of this term; its file is durable under its name.
+    /// A snapshot was received from the leader of this term. Its file is durable under its final
+    /// name.
     case snapshotReceived(LoadedSnapshot, from: MemberID, term: Term)
     /// A `StoreJob` has applied a large entry.
     indirect case forkApplied(AppliedFork)
-    /// Hand leadership to this member, or to the best one.
+    /// Transfer leadership to this member, or to the most suitable one.
     case transferLeadership(to: MemberID?)
-    /// The process is about to exit: hand leadership over, and do not ask for it back.
+    /// The process is about to exit, so it transfers leadership and does not take it back.
     case shuttingDown
     /// A restored cluster has superseded this one. Clients get this notice from now on.
     case fenced(notice: String)
 }
 
-/// The response message to a call.
+/// A successful response to a request.
 public struct Answer: Sendable {
-    /// What the call waited for, besides its turn.
+    /// What a request waited for, besides its turn.
     public enum Wait: Sendable {
-        /// Nothing.
+        /// The request did not wait.
         case none
-        /// That this entry was committed and applied.
+        /// The request waited for this entry to be committed and applied.
         case entry(LogIndex)
-        /// That the leader still led, which was known then, and that this member had caught up.
+        /// The request waited for a read round that ended at this time, and then for apply to catch
+        /// up.
         case round(endedAt: Microseconds)
     }
-    /// The call.
+    /// The ID of the request.
     public let request: RequestID
-    /// The message.
+    /// The encoded response message.
     public let message: [UInt8]
-    /// What became of the time until now.
+    /// What the request waited for.
     public let wait: Wait
 }
 
-/// How far a member's log has come.
+/// The indexes that a member's log has reached.
 public struct LogProgress: Equatable, Sendable {
-    /// Its last entry.
+    /// The index of the last entry.
     public var last: LogIndex
-    /// The last that this member's disk has for certain.
+    /// The last index that is durable on this member's disk.
     public var durable: LogIndex
-    /// The last that it knows to be committed.
+    /// The highest index known to be committed.
     public var committed: LogIndex
-    /// The last that it has applied.
+    /// The index of the last applied entry.
     public var applied: LogIndex
 
-    /// Creates one.
+    /// Creates a progress report from its indexes.
     public init(last: LogIndex, durable: LogIndex, committed: LogIndex, applied: LogIndex) {
         self.last = last
         self.durable = durable
@@ -197,25 +202,25 @@ public struct LogProgress: Equatable, Sendable {
     }
 }
 
-/// What a replica wants done. The rare ones with much in them are indirect: there is an array of
-/// effects for every turn, and each place in it is as large as the largest.
+/// An action that the shell must perform. Rare, large cases are indirect, because every turn has an
+/// array of effects whose elements are as large as the largest case.
 public enum ReplicaEffect: Sendable {
-    /// Answer calls. Those that one event answers come together, behind its other effects.
+    /// Send responses. All responses of one event are batched, after its other effects.
     case respond([Answer])
-    /// Answer a call with a range that is too large to be read at once: read it in steps, from this
-    /// view and later ones (`view()`), on any thread.
+    /// Respond with a range that is too large to read at once. Read it in steps on any thread, from
+    /// this view and later ones (`view()`).
     indirect case readRange(RequestID, LargeResponse, StoreView)
-    /// Answer a call with an error.
+    /// Respond to a request with an error.
     case fail(RequestID, RequestFailure)
     /// Send a frame over the main link; drop it if the link is down.
     case sendPeer(to: MemberID, frame: [UInt8])
-    /// The peer sent what no member sends: close the link.
+    /// Close the link, because the peer violated the protocol.
     case peerFault(MemberID, PeerFault)
-    /// Carry out disk calls and report `diskCompleted`.
+    /// Execute a disk operation and report `diskCompleted`.
     case disk(DiskOperation)
     /// Send a message on a watch stream.
     case watchResponse(WatchStreamID, WatchMessage)
-    /// The watch stream's client broke the protocol: end the stream.
+    /// End the watch stream with this error.
     case watchFailed(WatchStreamID, EtcdError)
     /// Write a snapshot in the background and report `snapshotWritten`.
     indirect case writeSnapshot(SnapshotJob)
@@ -223,41 +228,43 @@ public enum ReplicaEffect: Sendable {
     case runStoreJob(StoreJob)
     /// Stream a snapshot file to a peer and report `snapshotSent`.
     case sendSnapshot(to: MemberID, file: String, term: Term)
-    /// The peer runs a program that can't follow the cluster: close the link, and say so.
+    /// Close the link and log it, because the peer's release does not support the cluster version.
     case peerTooOld(MemberID)
-    /// Another member leads, or none is known to.
+    /// The leader has changed, or is now unknown.
     case leaderChanged(leader: MemberID?, term: Term)
     /// This leader has begun a transfer to a voter with a higher priority.
     case transferringToPreferred(MemberID)
-    /// The members, what they say of themselves, or what they all go by changed.
+    /// The membership, a member's attributes, the alarms or the cluster version changed.
     case membersChanged
-    /// The history is being compacted without anybody having asked for it.
+    /// This member has requested an automatic compaction.
     case compacting(Compaction)
-    /// This member's data may be wrong, so that it serves nothing, and why; nil when it serves again.
+    /// A corruption alarm has stopped this member from serving, for this reason. Nil means that it
+    /// serves again.
     case doubtChanged(String?)
-    /// The disk is too full for a further segment of the log; nil: there is room again.
+    /// The disk is too full for another log segment. Nil means that it has space again.
     case roomChanged(shortage: DiskError?)
-    /// A write to the log has been outstanding for an election timeout; false: no longer.
+    /// Whether a log write has been outstanding for an election timeout.
     case diskStalled(Bool)
-    /// Validate the values of a permitted write on another thread, then fail it or hand it in again.
+    /// Validate the values of a permitted write on another thread, then fail or resubmit it.
     indirect case validate(ClientRequest)
-    /// The rules that a write was checked with have changed, and it wasn't made: hand it in again.
+    /// Resubmit a write that was not applied, because its validation rules changed after it was
+    /// validated.
     indirect case checkAgain(ClientRequest)
     /// Changes that were made while authentication is enabled.
     case audit([AuditedEntry])
-    /// The member can't go on.
+    /// The member cannot continue.
     case stop(ReplicaFailure)
 }
 
-/// Why a member can't go on.
+/// The reason why a member cannot continue.
 public enum ReplicaFailure: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The log failed or is damaged.
+    /// The log has an I/O error or is corrupt.
     case log(LogError)
-    /// The leader's log tells another history.
+    /// The leader's log has a different history.
     case diverged(index: LogIndex, leader: MemberID)
-    /// The data directory is an older copy of itself.
+    /// The data directory was rolled back to an older copy.
     case outdatedDirectory(lastIndex: LogIndex, heldIndex: LogIndex)
-    /// A committed entry can't be understood.
+    /// A committed entry cannot be decoded or is not supported.
     case unreadableEntry(index: LogIndex, reason: String)
 
     /// The cause and the remedy.
@@ -266,20 +273,21 @@ public enum ReplicaFailure: Error, Equatable, Sendable, CustomStringConvertible 
         case .log(let error): error.description
         case .diverged(let index, let leader):
             """
-            entry \(index) differs from the one that leader \(String(leader, radix: 16)) has under \
-            the same term; remove this member from the cluster and add it again with an empty \
-            data directory
+            entry \(index) differs from the entry of the same term on leader \
+            \(String(leader, radix: 16)); remove this member from the cluster and add it again \
+            with an empty data directory
             """
         case .outdatedDirectory(let lastIndex, let heldIndex):
             """
-            the data directory is an older copy: it ends with entry \(lastIndex), and this member has held \
-            \(heldIndex) since, or has run on a newer copy. What it promised then is gone. Bring the newest \
-            directory back, or replace the member: `kvctl member replace NAME`
+            the data directory is an older copy: it ends at entry \(lastIndex), but this member \
+            has since held entry \(heldIndex) or run on a newer copy, so votes and \
+            acknowledgements are lost; restore the newest directory, or replace the member with \
+            `kvctl member replace NAME`
             """
         case .unreadableEntry(let index, let reason):
             """
-            entry \(index) can't be applied: \(reason); start a version that knows it, the same \
-            that its leader runs
+            cannot apply entry \(index): \(reason); start this member with the release that its \
+            leader runs
             """
         }
     }

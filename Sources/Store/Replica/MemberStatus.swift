@@ -2,66 +2,66 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// What a member says about itself.
+/// A member's current status.
 public struct MemberStatus: Sendable {
-    /// What is unsettled about the restore that created its cluster.
+    /// Any unresolved problem with the restore that created the cluster.
     public var restoreNotice: String?
-    /// The cluster.
+    /// The cluster's ID.
     public var clusterID: UInt64
-    /// The member.
+    /// The member's ID.
     public var id: MemberID
-    /// The leader it follows, itself included.
+    /// The current leader, which may be this member.
     public var leader: MemberID?
-    /// Its term.
+    /// The current term.
     public var term: Term
-    /// Whether it leads.
+    /// Whether this member is the leader.
     public var isLeader: Bool
-    /// Whether it leads and is handing leadership over.
+    /// Whether this member is the leader and is transferring its leadership.
     public var isTransferring: Bool
-    /// Whether peers may still be forwarding writes for a term that it led.
+    /// Whether peers may still be forwarding writes for a term that this member led.
     public var isDrainingForwards: Bool = false
-    /// Whether it has no vote.
+    /// Whether this member is not a voter.
     public var isLearner: Bool
-    /// Its last log entry.
+    /// The index of the last log entry.
     public var lastIndex: LogIndex
-    /// What it knows to be committed.
+    /// The highest index known to be committed.
     public var commitIndex: LogIndex
-    /// What it has applied.
+    /// The index of the last applied entry.
     public var appliedIndex: LogIndex
-    /// Writes of its clients that wait for their outcome.
+    /// The number of client writes that wait for their outcome.
     public var pendingWrites = 0
-    /// The revision of its map.
+    /// The store's revision.
     public var revision: Int64
-    /// Logical size of its map.
+    /// The store's logical size.
     public var logicalBytes: UInt64
-    /// What of that is history.
+    /// The part of the logical size that is revision history.
     public var historyBytes: UInt64 = 0
-    /// What kept changes take beside it.
+    /// The size of the change history, in addition to the logical size.
     public var keptBytes: UInt64 = 0
-    /// What of it leases take.
+    /// The part of the logical size that leases use.
     public var leaseBytes: UInt64 = 0
-    /// Logical size at which writes are refused.
+    /// The logical size at which writes are rejected.
     public var quotaBytes: UInt64
-    /// Rolling hash over everything applied.
+    /// The rolling hash of all applied changes.
     public var stateHash: UInt64
-    /// The version of the rules that all members follow.
+    /// The cluster version.
     public var rulesVersion: UInt32 = ClusterRules.firstVersion
-    /// The alarms that are on.
+    /// The active alarms.
     public var alarms: [Alarm] = []
-    /// The members it knows.
+    /// The applied membership.
     public var members: [ClusterMember]
-    /// Members that were removed, and never come back.
+    /// The IDs of removed members, which are never reused.
     public var removedIDs: [MemberID] = []
-    /// Whether its disk has no room for more of the log.
+    /// Whether the disk is too full for another log segment.
     public var isDiskFull = false
-    /// Whether a write to its log has been outstanding for an election timeout.
+    /// Whether a log write has been outstanding for an election timeout.
     public var isDiskStalled: Bool = false
-    /// Requests that wait for their turn.
+    /// The number of requests that wait for their turn.
     public var queuedRequests: Int = 0
-    /// How much longer it leads because an operator chose it; nil if it does not.
+    /// The remaining time for which a manual transfer holds leadership on this member, if any.
     public var leaderHoldMicroseconds: Microseconds?
 
-    /// The header of an answer that is made from this.
+    /// The header of a response that is built from this status.
     public var responseHeader: ResponseHeader {
         ResponseHeader(clusterID: clusterID, memberID: id, revision: revision, raftTerm: term)
     }

@@ -4,8 +4,8 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// The state that all components of a `Replica` share: consensus, the store, the log, the current
-/// time, and the effects of the event being handled. It knows none of the components.
+/// The state that all components of a `Replica` share: Raft, the store, the log, the current time,
+/// and the effects of the event being handled. It depends on none of the components.
 struct NodeState: ~Copyable {
     let identity: DirectoryIdentity
     let boot: UInt64
@@ -19,24 +19,24 @@ struct NodeState: ~Copyable {
 
     /// The time of the event being handled.
     var now: Microseconds
-    /// The seed is the only entropy a replica gets.
+    /// The replica's only source of randomness.
     var random: RandomStream
     var entryClock: EntryClock = EntryClock()
 
-    /// Peers whose main link from here is up; membership is all that is asked of the set.
+    /// The peers whose main link is up.
     var connectedPeers: Set<MemberID> = []
-    /// What peers said of themselves.
+    /// The profiles that peers sent when they connected.
     var peerProfiles: [MemberID: PeerProfile] = [:]
     var placements: PeerPlacements = PeerPlacements()
 
     var budget: TurnBudget
     var queue: RequestQueue = RequestQueue()
-    /// Counts the work of all responses, so that a caller can charge what it has caused.
+    /// The total work of all responses so far. Callers charge the difference that they have caused.
     private(set) var responseWork: Int = 0
 
     var backgroundApply: BackgroundApply = BackgroundApply()
-    /// Set by `WatchManager` while the last entry's effect on the watchers takes more steps. The next
-    /// entry waits for it.
+    /// Set by `WatchManager` while the last entry's effect on the watchers takes more steps. The
+    /// next entry waits for it.
     var awaitsWatchers: Bool = false
 
     /// Set by `RestoreSession`.
@@ -50,12 +50,12 @@ struct NodeState: ~Copyable {
     private(set) var isStopping: Bool = false
 
     var effects: [ReplicaEffect] = []
-    /// Becomes the last effect of the event being handled. An effect for each took 300 instructions
-    /// more.
+    /// The responses of the current event, sent as its last effect. One effect per response cost
+    /// 300 more instructions.
     private var answers: [Answer] = []
     /// Batched like `answers`.
     var audited: [AuditedEntry] = []
-    /// What the calls waited for that are answered now.
+    /// What the requests that are now being served have waited for.
     var wait = Answer.Wait.none
     /// Entries to be forwarded at the end of this event.
     var forwards: [[UInt8]] = []
@@ -84,10 +84,11 @@ struct NodeState: ~Copyable {
 
     var id: MemberID { identity.memberID }
 
-    /// Whether a frame to the leader would leave.
+    /// Whether the leader is known and connected.
     var canForward: Bool { core.leader.map(connectedPeers.contains) ?? false }
 
-    /// Lets go of entry bytes in memory. What isn't on this disk yet couldn't be read back from it.
+    /// Evicts entry payloads from memory. Entries that are not yet durable stay, because they could
+    /// not be read back from disk.
     mutating func trimTail() {
         tail.trim(applied: min(store.appliedIndex, core.durableIndex))
         core.firstCachedIndex = tail.firstIndex
@@ -95,7 +96,7 @@ struct NodeState: ~Copyable {
 
     // MARK: - Request deadlines
 
-    /// The client's deadline, or this member's own if that comes first.
+    /// Returns the client's deadline, or this member's own if that is earlier.
     func deadline(of request: ClientRequest) -> CallDeadline {
         let arrival = now - request.waitedMicroseconds
         guard let timeout = request.timeoutMicroseconds,
@@ -108,33 +109,33 @@ struct NodeState: ~Copyable {
         return CallDeadline(time: arrival + timeout - margin, isClients: true)
     }
 
-    /// This member's limit for a call that came now.
+    /// This member's own deadline for a request that arrives now.
     var ownDeadline: CallDeadline {
         CallDeadline(time: now + settings.requestTimeoutMicroseconds, isClients: false)
     }
 
-    /// An error leaves this much before the client's deadline, so that it says why it came: at the
-    /// deadline the client would give up without a reason.
+    /// The maximum margin by which an error precedes the client's deadline, so that the client
+    /// receives the reason before it times out.
     static let maxAnswerMarginMicroseconds: Microseconds = 20_000
 
     // MARK: - Effects
 
-    /// The header of an answer made now.
+    /// The header for a response at the current revision and term.
     var responseHeader: ResponseHeader {
         ResponseHeader(
             identity: responseIdentity, revision: store.revision, raftTerm: core.term)
     }
 
-    /// A message that begins with the header, as every response does.
+    /// Returns a new response message that contains only the header.
     func header() -> [UInt8] {
         var message: [UInt8] = []
-        // For most answers all that follows finds room as well.
+        // This is enough for most complete responses.
         message.reserveCapacity(64)
         responseHeader.appendField(to: &message)
         return message
     }
 
-    /// Answers a call.
+    /// Queues the response to a request.
     mutating func respond(_ request: RequestID, _ message: [UInt8]) {
         responseWork &+= Work.of(bytes: message.count)
         answers.append(Answer(request: request, message: message, wait: wait))
@@ -172,14 +173,14 @@ struct NodeState: ~Copyable {
             audited = []
             audited.reserveCapacity(min(2 * count, 1_024))
         }
-        // Nothing that it had to say counts any more.
+        // A stopping member discards all effects except the stop.
         if isStopping { effects.removeAll { if case .stop = $0 { false } else { true } } }
         if !answers.isEmpty {
             effects.append(.respond(answers))
             answers = []
         }
         if sink.isEmpty {
-            swap(&sink, &effects)  // Spares every effect a copy.
+            swap(&sink, &effects)  // Avoids copying each effect.
         } else {
             sink.append(contentsOf: effects)
             effects.removeAll(keepingCapacity: true)

@@ -2,33 +2,33 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// What a member's directory held when it started.
+/// The state recovered from a member's data directory at startup.
 public struct RecoveredReplica: Sendable {
-    /// Whose directory it is.
+    /// The cluster, member and directory IDs.
     public let identity: DirectoryIdentity
-    /// Where a torn write was cut off; nil after a clean stop.
+    /// Where a torn write was truncated, or nil after a clean stop.
     public var tornTail: String? { log.tornTail }
-    /// Entries behind the snapshot.
+    /// The number of entries in the recovered log.
     public var entryCount: Int { log.entries.count }
 
-    /// A copy; it shares the entries' memory until `takeLog`.
+    /// A copy of the log, which shares the entries' memory until `takeLog`.
     var log: RecoveredLog { parcel.copy }
     private let parcel: Parcel<RecoveredLog>
-    /// What consensus knows of each entry: digests over the whole log are made once.
+    /// The Raft metadata of each entry, stored so that the digests are computed only once.
     let metadata: [EntryMetadata]
     let snapshot: LoadedSnapshot?
-    /// Snapshots before that one. The log's last batch may have been synced by nobody: until it is
-    /// said again and on disk, a loss of power can make one of them the newest.
+    /// The snapshots older than `snapshot`. The log's last batch may never have been synced, so
+    /// until it is rewritten durably, a power failure can make one of them the newest usable one.
     let olderSnapshots: [LogIndex]
     let limits: StoreLimits
     let membership: MembershipRecord
-    /// The processes that have run on the directory.
+    /// The start IDs of the processes that have run on the directory.
     private(set) var starts: StartRecord
 
-    /// Makes the directory of a new member.
+    /// Initializes the data directory of a new member.
     ///
-    /// - Parameter isJoining: whether the cluster is there already. Then the member begins with a
-    ///   snapshot of its leader's, and the membership only says where to find the others until then.
+    /// - Parameter isJoining: Whether the cluster already exists. The member then starts from its
+    ///   leader's snapshot, and uses `membership` only to find its peers until that arrives.
     public static func initialize(
         _ disk: inout some Disk, identity: DirectoryIdentity, membership: MembershipRecord,
         isJoining: Bool = false, settings: DurableLogSettings
@@ -41,8 +41,7 @@ public struct RecoveredReplica: Sendable {
                 configuration: membership.encode()), settings: settings)
     }
 
-    /// Reads a directory back. Nothing is changed but for the removal of files that were never
-    /// finished.
+    /// Recovers a data directory. The only change that it makes is to remove unfinished files.
     public static func open(
         _ disk: inout some Disk, identity: DirectoryIdentity, limits: StoreLimits,
         pieces: SnapshotPieces = SnapshotPieces()
@@ -50,7 +49,7 @@ public struct RecoveredReplica: Sendable {
         let log = try LogRecovery.open(&disk, identity: identity)
         guard let membership = MembershipRecord.decode(log.base.configuration[...]) else {
             throw .corrupt(
-                file: "the log", offset: 0, reason: "the membership in its base is unreadable")
+                file: "the log", offset: 0, reason: "cannot decode the membership in its base")
         }
         try checkTerms(log)
         let metadata = log.entries.map { EntryMetadata(term: $0.term, bytes: $0.bytes) }
@@ -64,8 +63,8 @@ public struct RecoveredReplica: Sendable {
             starts: try StartRecord.load(from: &disk))
     }
 
-    /// Notes that a process begins to run on the directory, before it speaks to anybody. On a full disk it
-    /// goes without, and the former one stays on record.
+    /// Records a new process in the directory, before it contacts any peer. On a full disk nothing
+    /// is recorded, and the previous start ID stays in use.
     public mutating func begin(boot: UInt64, on disk: inout some Disk) throws(LogError) {
         do throws(LogError) {
             var record = starts
@@ -76,25 +75,26 @@ public struct RecoveredReplica: Sendable {
         }
     }
 
-    /// Terms only grow in a log, and none is newer than the recorded one (thesis 3.3).
+    /// Checks that the log's terms never decrease, and that none exceeds the recorded term (thesis
+    /// 3.3).
     private static func checkTerms(_ log: RecoveredLog) throws(LogError) {
         var term = log.base.term
         for entry in log.entries {
             guard entry.term >= term else {
                 throw .corrupt(
                     file: "the log", offset: 0,
-                    reason: "entry \(entry.index) has an older term than the one before it")
+                    reason: "entry \(entry.index) has an older term than the previous entry")
             }
             term = entry.term
         }
         guard term <= log.vote.term else {
             throw .corrupt(
                 file: "the log", offset: 0,
-                reason: "its last term is \(term), the recorded one \(log.vote.term)")
+                reason: "its last term \(term) is newer than the recorded term \(log.vote.term)")
         }
     }
 
-    /// The newest snapshot that the log leads up to.
+    /// Loads the newest snapshot that matches the log.
     private static func newestSnapshot(
         _ disk: inout some Disk, positions: [LogPosition], identity: DirectoryIdentity,
         limits: StoreLimits, pieces: SnapshotPieces
@@ -118,13 +118,13 @@ public struct RecoveredReplica: Sendable {
             guard (try? snapshot.mark) != nil else {
                 throw .corrupt(
                     file: SnapshotName.file(index), offset: 0,
-                    reason: "the membership in its header is unreadable")
+                    reason: "cannot decode the membership in its header")
             }
             found = snapshot
         }
         if found == nil, base > 0 {
             throw .missing(
-                file: SnapshotName.file(base), reason: "the log begins behind entry \(base)")
+                file: SnapshotName.file(base), reason: "the log starts after entry \(base)")
         }
         return found
     }
@@ -137,9 +137,9 @@ public struct RecoveredReplica: Sendable {
         }
     }
 
-    /// Makes sure that the newest snapshot has its name for good: a process that was killed may have
-    /// given it and no more. Those behind it were received but never became part of this member's
-    /// history; they are removed. Returns those before it.
+    /// Makes the newest snapshot's name durable, because a killed process may have renamed it
+    /// without syncing. Removes later snapshots, which were received but never installed, and
+    /// returns the earlier ones.
     private static func settle(
         _ disk: inout some Disk, on newest: LoadedSnapshot?
     ) throws(LogError) -> [LogIndex] {
@@ -156,7 +156,7 @@ public struct RecoveredReplica: Sendable {
         return indexes.filter { $0 < kept }
     }
 
-    /// The position of the base and of each entry.
+    /// Returns the positions of the base and of each entry.
     static func chainPositions(
         _ log: RecoveredLog, _ metadata: [EntryMetadata]
     ) -> [LogPosition] {
@@ -173,25 +173,25 @@ public struct RecoveredReplica: Sendable {
         return positions
     }
 
-    // MARK: - What a replica is made of
+    // MARK: - Building a replica
 
     var snapshotByteCount: Int { snapshot?.byteCount ?? 0 }
 
-    /// Entry bytes behind the snapshot.
+    /// The total size of the entries after the snapshot.
     var logByteCount: Int {
         let covered = snapshot?.base.index ?? 0
         return log.entries.reduce(0) { $0 + ($1.index > covered ? $1.bytes.count : 0) }
     }
 
-    /// The log, for good: nothing else can be asked of it afterwards.
+    /// Moves the log out. It cannot be accessed afterwards.
     func takeLog() -> RecoveredLog { parcel.take() }
 
     func takeStore() -> Store {
         snapshot?.store.take() ?? Store(limits: limits, membership: membership)
     }
 
-    /// The memberships that entries covered by the snapshot brought: they aren't applied again, yet
-    /// the log may have its base moved to any of them.
+    /// The configuration entries that the snapshot covers. They are not applied again, but the
+    /// log's base may still move to any of them.
     var coveredMemberships: [(index: LogIndex, record: [UInt8])] {
         let covered = snapshot?.base.index ?? 0
         return log.entries.prefix { $0.index <= covered }.compactMap { entry in
@@ -212,10 +212,10 @@ public struct RecoveredReplica: Sendable {
         let base = LogPosition(
             index: log.base.index, term: log.base.term, chain: log.base.chain)
         let baseMark = SnapshotMark(position: base, configuration: membership.configuration)
-        // Both were decoded before: what is unreadable now was damaged in memory.
+        // The membership was decoded before, so a failure now would mean memory corruption.
         let snapshotMark = snapshot.map { snapshot in
             guard let mark = try? snapshot.mark else {
-                preconditionFailure("a verified snapshot has a readable membership")
+                preconditionFailure("the membership of a verified snapshot must be decodable")
             }
             return mark
         }

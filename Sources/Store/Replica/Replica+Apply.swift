@@ -3,13 +3,15 @@ import RaftCore
 
 /// Applies committed entries and received snapshots to the store, and notifies the components.
 extension Replica {
-    /// - Parameter keyLimit: larger entries are applied in the background; nil for the configured limit.
+    /// - Parameter keyLimit: The key count above which an entry is applied in the background, or
+    ///   nil for the configured limit.
     mutating func apply(through index: LogIndex, keyLimit: Int? = nil) {
-        // Past `self`: to call what it holds counts references.
+        // Use a local, because each call through `self` would retain and release the observer.
         let observer = applyObserver
         guard !corruption.awaitsResync, !node.backgroundApply.isRunning else { return }
         let keyLimit = keyLimit ?? node.settings.portions.inlineKeys
-        // Terms only grow in a log. To ask for each entry's took 150 instructions.
+        // Terms never decrease, so one lookup can cover all entries. A lookup per entry cost 150
+        // instructions.
         let isOneTerm = node.core.term(at: index) == node.store.appliedTerm
         while !node.isStopping, !corruption.awaitsResync, !node.awaitsWatchers,
             node.store.appliedIndex < index
@@ -46,7 +48,7 @@ extension Replica {
         if envelope.kind == .clusterVersion, let rules = ClusterRules.decode(envelope.body),
             rules.version > node.settings.supportedVersion
         {
-            let reason = "the cluster has gone on to version \(rules.version) of its rules"
+            let reason = "this release does not support cluster version \(rules.version)"
             node.stop(.unreadableEntry(index: index, reason: reason))
             return
         }
@@ -70,7 +72,7 @@ extension Replica {
         node.budget.spend(Work.of(items: items, keys: keys, bytes: bytes.count), on: .apply)
     }
 
-    /// Tells the watchers, the components and the client about the entry that was applied last.
+    /// Notifies the watchers, the components and the client of the entry that was just applied.
     @inline(__always)
     private mutating func announce(_ envelope: Envelope, _ result: ApplyResult) {
         let index = node.store.appliedIndex
@@ -79,7 +81,7 @@ extension Replica {
         writes.complete(envelope, at: index, with: result, &node)
     }
 
-    /// Takes over the result of a large entry, and goes on with the entries after it.
+    /// Adopts the result of a large entry, and continues with the entries after it.
     mutating func forkApplied(_ fork: AppliedFork) {
         var store = fork.store.take()
         guard node.backgroundApply.awaits(fork) else {
@@ -95,22 +97,22 @@ extension Replica {
         continueAfterLargeEntry()
     }
 
-    /// Takes the watchers a step further, and goes on with the entries that waited for them.
+    /// Runs one step of watch matching, and continues with the entries that waited for it.
     mutating func stepWatches() {
         let wasWaiting: Bool = node.awaitsWatchers
         watches.step(&node)
         if wasWaiting, !node.awaitsWatchers { continueAfterLargeEntry() }
     }
 
-    /// The next entry may be large too. What had to wait for this one gets a step first, so that a
-    /// standing backlog cannot starve it.
+    /// Gives trimming and watch delivery a step before the next entry, which may be large too, so
+    /// that a standing backlog cannot starve them.
     private mutating func continueAfterLargeEntry() {
         writes.compactor.trimHistory(&node)
         watches.deliver(&node)
         apply(through: node.core.commitIndex)
     }
 
-    /// What follows from an entry besides the answer.
+    /// Notifies the components of an applied entry.
     private mutating func react(to result: ApplyResult, index: LogIndex, term: Term) {
         switch result.outcome {
         case .compact:
@@ -128,7 +130,7 @@ extension Replica {
                     }, removedIDs: node.store.removedMemberIDs
                 ).encode(), at: index)
             node.effects.append(.membersChanged)
-            // This may be the entry that made this member one.
+            // This entry may have added this member.
             announcer.announceIfNeeded(&node)
         case .memberAttributes, .clusterVersion: node.effects.append(.membersChanged)
         case .alarms: alarmsChanged()
@@ -146,7 +148,7 @@ extension Replica {
 
     private mutating func alarmsChanged() {
         reviewCorruption()
-        // What is owed may have changed with it.
+        // The alarms may change which reports are due.
         reports.review(node)
         node.effects.append(.membersChanged)
     }
@@ -167,8 +169,8 @@ extension Replica {
     mutating func snapshotReceived(
         _ snapshot: LoadedSnapshot, from sender: MemberID, term: Term
     ) {
-        // An earlier file of this name is about to be removed, or this one is: the leader sends
-        // another.
+        // A file with this name is being removed, and that may delete this one. The leader will
+        // send another.
         guard !snapshots.isRemoving(snapshot.base.index) else { return }
         let mark: SnapshotMark
         do throws(PeerFault) {
@@ -177,7 +179,8 @@ extension Replica {
             node.effects.append(.peerFault(sender, error))
             return
         }
-        // It would hide the entries that an older copy of the directory lacks; see `Introductions`.
+        // Installing it now would hide the entries that a stale directory lacks; see
+        // `Introductions`.
         guard node.now >= introductions.silentUntil else {
             return snapshots.discardIncoming(mark, &node)
         }
@@ -191,15 +194,15 @@ extension Replica {
             apply(through: node.core.commitIndex)
             settle()
         } else if snapshots.incoming != nil {
-            // Consensus had no use for it: this member was not behind after all.
+            // Raft did not install the snapshot, because this member was not behind after all.
             snapshots.discardIncoming(mark, &node)
         }
     }
 
-    /// Consensus has begun its log anew behind a snapshot.
+    /// Installs the incoming snapshot after Raft has reset its log to it.
     mutating func restore(_ mark: SnapshotMark) {
         guard let base = snapshots.incoming?.base, base.index == mark.position.index else {
-            preconditionFailure("consensus installs the snapshot that was just received")
+            preconditionFailure("Raft must install the snapshot that was just received")
         }
         snapshots.reset(to: base)
         adopt(mark)
@@ -207,7 +210,7 @@ extension Replica {
         leases.serveApplied(&node)
     }
 
-    /// The state of the snapshot that was just received takes the place of this member's.
+    /// Replaces this member's state with that of the snapshot that was just received.
     private mutating func adopt(_ mark: SnapshotMark) {
         snapshots.installIncoming(mark, &node)
         if node.backgroundApply.isRunning { applyObserver?.end() }

@@ -47,7 +47,8 @@ extension Replica {
         }
     }
 
-    /// A write or question for the leader that came while the link was down can go now.
+    /// Handles a new connection. If the peer is the leader, sends it the writes and reads that
+    /// waited for the link.
     mutating func peerConnected(_ peer: MemberID) {
         introductions.heard(peer)
         guard clusterVersion.canFollow(peer, node) else {

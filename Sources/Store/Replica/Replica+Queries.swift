@@ -3,21 +3,22 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// What the shell reads between events. Frequent queries have mutating getters, although they change
-/// nothing: before any other call across modules, the compiler copies the whole replica.
+/// The state that the shell reads between events. Frequent queries have mutating getters although
+/// they change nothing, because the compiler copies the whole replica before a nonmutating call
+/// across modules.
 extension Replica {
-    /// Whose data directory this is.
+    /// The IDs of the cluster, this member and its data directory.
     public var identity: DirectoryIdentity { node.identity }
     /// The incarnation of this process; part of every entry's origin.
     public var boot: UInt64 { node.boot }
-    /// This member's id.
+    /// This member's ID.
     public var id: MemberID { node.id }
     package var restoreGate: RestoreGate { node.restoreGate }
 
-    /// What this member says of itself.
+    /// The profile that this member sends to its peers.
     public var profile: PeerProfile { node.settings.profile }
 
-    /// How far the log has come.
+    /// The log's last, durable, committed and applied indexes.
     public var progress: LogProgress {
         mutating get {
             LogProgress(
@@ -27,7 +28,7 @@ extension Replica {
         }
     }
 
-    /// What a member says about itself.
+    /// This member's current status.
     public var status: MemberStatus {
         MemberStatus(
             restoreNotice: node.restoreGate.notice,
@@ -52,53 +53,58 @@ extension Replica {
     /// This member's zone and leader priority.
     public var placement: MemberPlacement { node.settings.placement }
 
-    /// What a peer last announced; nil if it has announced nothing.
+    /// Returns the placement that a peer last announced, if any.
     public func placement(of peer: MemberID) -> MemberPlacement? {
         node.placements.announcements[peer]?.placement
     }
 
-    /// The watches on a stream.
+    /// Returns the number of watches on a stream.
     public func watcherCount(on stream: WatchStreamID) -> Int { watches.watcherCount(on: stream) }
 
-    /// The present state of the map, for reading on with a large range.
+    /// Returns a view of the current store, from which a large range can continue.
     public mutating func view() -> StoreView { node.store.takeView() }
 
-    /// The present state, ready to be written to a file by any thread.
+    /// Returns a job that writes the current state to a file, on any thread.
     ///
-    /// - Parameter isForClient: whoever has the file can't make tokens with it.
+    /// - Parameter isForClient: Omits the token secret, so that the file cannot be used to forge
+    ///   tokens.
     public mutating func snapshotJob(isForClient: Bool = false) -> SnapshotJob {
         snapshots.snapshotJob(isForClient: isForClient, &node)
     }
 
-    /// Users and roles as this member knows them.
+    /// The users and roles in this member's applied state.
     public var auth: AuthState { mutating get { node.store.auth } }
 
-    /// Whether calls need a user, as far as this member knows.
+    /// Whether authentication is enabled in this member's applied state.
     public var isAuthEnabled: Bool { mutating get { node.store.isAuthEnabled } }
 
-    /// Why a caller isn't answered from what this member has; nil if they are.
+    /// Returns the error that denies a caller according to this member's state, or nil if the
+    /// caller is allowed.
     public func refusal(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
         node.refusal(of: principal, needsRoot: needsRoot)
     }
 
-    /// The rules for values as they are stored, which the shell checks writes with.
+    /// Returns the stored validation rules, with which the shell validates writes.
     public func storedRules() -> StoredRules { node.store.storedRules() }
 
-    /// Whether somebody may write all that a transaction may, as far as this member knows.
+    /// Whether a user has permission for every operation of a transaction, according to this
+    /// member's state.
     public func allows(_ transaction: TxnRequest, to principal: Principal?) -> Bool {
         node.store.allows(transaction, to: principal)
     }
 
-    /// Becomes another when a reserved key changes.
+    /// A value that changes whenever a reserved key changes.
     public var reservedKeysState: ReservedKeysState {
         mutating get { node.store.reservedKeysState }
     }
 
-    /// Whether entries of programs are to say where they come from.
+    /// Whether the change history retains automatic changes, whose entries must then record their
+    /// origin.
     public var keepsPrograms: Bool { mutating get { node.store.keepsPrograms } }
 
-    /// The data directory that a member is known with; empty if it never ran. What is in the log and not
-    /// applied counts as well: after a restart that may be all, until there is a leader again.
+    /// Returns a member's recorded directory ID, or an empty array if it has never run. Unapplied
+    /// entries are searched too, because after a restart the whole log may be unapplied until there
+    /// is a leader.
     public func directoryID(of member: MemberID) -> [UInt8] {
         var index = node.core.lastIndex
         while index > node.store.appliedIndex {
@@ -113,7 +119,8 @@ extension Replica {
         return node.store.members.first { $0.id == member }?.directoryID ?? []
     }
 
-    /// What is on record of a member's directory, in the log as well: what this one has acknowledged counts.
+    /// Returns the record of a member's directory. Unapplied entries are included, because this
+    /// member has acknowledged them.
     public func directoryRecord(of member: MemberID) -> DirectoryRecord? {
         var record = node.store.directory(of: member)
         var index = node.store.appliedIndex

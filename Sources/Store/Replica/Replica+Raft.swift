@@ -4,7 +4,7 @@ import RaftCore
 
 /// Routes Raft's effects and the log's outputs to the components.
 extension Replica {
-    /// Runs until consensus and log have nothing more to say to one another.
+    /// Processes the effects of Raft and the outputs of the log until neither has any left.
     mutating func settle() {
         var hasDecided: Bool
         repeat {
@@ -23,7 +23,7 @@ extension Replica {
         node.trimTail()
     }
 
-    /// Carries out what consensus has decided; false if that was nothing.
+    /// Executes Raft's pending effects, and returns whether there were any.
     private mutating func carryOutDecisions() -> Bool {
         if !raftEffects.isEmpty { raftEffects.removeAll(keepingCapacity: true) }
         node.core.flush(into: &raftEffects)

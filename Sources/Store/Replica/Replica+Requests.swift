@@ -4,11 +4,11 @@ import KVCore
 
 /// Admits client requests and routes them to a component.
 ///
-/// What a caller may do with keys is found out when an entry is applied or a read is answered. Before that
-/// a member looks only whether there is such a user, so that nobody else can fill the log. A refusal is
-/// never made from old state: what this member's own denies waits for a read round, and is looked at again.
+/// Key permissions are checked when an entry is applied or a read is served. Admission checks only
+/// that the user exists, so that unauthenticated clients cannot fill the log. A request is never
+/// denied on stale state: if this member's state denies it, it is checked again after a read round.
 extension Replica {
-    /// Takes a call in, unless its caller is none of the users.
+    /// Admits a request and routes it. A request that local state denies waits for a read round.
     mutating func accept(_ request: ClientRequest) {
         if let failure = node.sizeFailure(of: request.body) {
             return node.effects.append(.fail(request.id, failure))
@@ -33,7 +33,7 @@ extension Replica {
         route(request)
     }
 
-    /// Takes in a call that has waited until this member's state was no older than the call.
+    /// Authorizes and routes a request after its read round.
     private mutating func acceptAfterRound(_ request: ClientRequest) {
         do throws(EtcdError) {
             try node.authorize(request)
@@ -43,13 +43,13 @@ extension Replica {
         route(request)
     }
 
-    /// Whether one more call may wait here; fails it if not.
+    /// Whether another request may wait on this member. If not, fails the request.
     private mutating func hasRoom(for request: ClientRequest) -> Bool {
         guard waitingCalls < node.settings.maxParkedRequests || request.kind == .leaseKeepAlive
         else {
             Bound.parkedCalls.reached()
             let detail = """
-                \(node.settings.maxParkedRequests) calls wait on this member already; \
+                this member already has \(node.settings.maxParkedRequests) pending requests; \
                 send fewer at a time
                 """
             node.fail(request.id, .tooManyRequests, detail: detail)
@@ -58,7 +58,7 @@ extension Replica {
         return true
     }
 
-    /// Carries out a call whose caller was let in.
+    /// Routes an authorized request to its component.
     private mutating func route(_ request: ClientRequest) {
         do throws(RequestFailure) {
             if node.restoreGate.mode != .open { try node.restoreGate.check(request.kind) }
@@ -116,7 +116,8 @@ extension Replica {
         if node.store.rules.version == ClusterRules.firstVersion {
             guard alarm.action == .deactivate else {
                 throw RequestFailure(
-                    .notCapable, detail: "a member runs an older version, which knows no alarms")
+                    .notCapable,
+                    detail: "alarms need cluster version 2; upgrade and start all members")
             }
             var message: [UInt8] = []
             AlarmResponse.append(node.responseHeader, [], to: &message)
@@ -132,14 +133,14 @@ extension Replica {
             return reads.pending.add(request, .auth(call, body: request.body), node)
         }
         guard AuthEntry.decode(request.body[...]) != nil else {
-            preconditionFailure("the shell makes these")
+            preconditionFailure("the shell must pass a valid auth entry")
         }
         guard node.store.rules.version >= ClusterRules.versionWithUsers else {
             return clusterVersion.hold(
                 request, untilVersion: ClusterRules.versionWithUsers,
                 otherwise: """
-                    a member runs an older version, which knows no users, or is away: start all members \
-                    with this version
+                    users and roles need cluster version 3, but a member is down or runs an older \
+                    release; upgrade and start all members
                     """, node)
         }
         writes.propose(.auth, request.body[...], for: request, &node)
@@ -155,8 +156,8 @@ extension Replica {
             return clusterVersion.hold(
                 request, untilVersion: ClusterRules.versionWithMemory,
                 otherwise: """
-                    a member runs an older version, which can take nothing back, or is away: start all \
-                    members with this version
+                    confirmed commits and last wills need cluster version 4, but a member is down \
+                    or runs an older release; upgrade and start all members
                     """, node)
         }
         let body = request.body[...]
@@ -189,7 +190,7 @@ extension Replica {
         writes.propose(.purge, body, for: request, &node)
     }
 
-    // MARK: - Requests that have waited
+    // MARK: - Pending requests
 
     mutating func serveReads() {
         guard reads.pending.count > 0 else { return }
@@ -227,7 +228,7 @@ extension Replica {
                 on: stream, by: read.principal, isConfirmed: true, node, &reads)
         }
         guard let request = read.request else {
-            preconditionFailure("members forward lease calls alone")
+            preconditionFailure("only watches and forwarded lease requests have no request ID")
         }
         switch read.kind {
         case .range(let range): node.serve(range.value, for: request, by: read.principal)

@@ -3,7 +3,8 @@ import RaftCore
 
 /// Continues the work that earlier turns have left, as far as this turn's budget allows.
 extension Replica {
-    /// Returns whether anything was done. Raft's effects must have been carried out.
+    /// Runs deferred work, and returns whether there was any. Raft's effects must have been
+    /// executed first.
     mutating func runDeferredWork() -> Bool {
         var didWork: Bool = false
         if isApplyDeferred, node.budget.allows(.apply) {
@@ -35,7 +36,8 @@ extension Replica {
         }
     }
 
-    /// Writes need no timer: whatever frees their window is an event.
+    /// When deferred work is next due. Writes need no timer, because only an event frees their
+    /// window.
     var deferredWorkDeadline: Microseconds {
         let hasWork: Bool =
             isApplyDeferred || node.queue.hasTurns(in: .smallReads)

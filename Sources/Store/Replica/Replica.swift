@@ -2,36 +2,36 @@ import DurableLog
 import KVCore
 import RaftCore
 
-//  Replica: one member of the cluster as a state machine.
+// Replica: one member of the cluster as a state machine.
 //
-//  It joins consensus (RaftCore), the map (KVCore) and the log's bookkeeping (DurableLog): events
-//  go in through `handle`, effects come out. A shell gives it threads, sockets, files and time:
-//  `KVServer` in production, a simulator in tests; both run this very code.
+// It combines consensus (RaftCore), the store (KVCore) and the write-ahead log (DurableLog).
+// `handle` consumes events and produces effects. A shell supplies threads, sockets, files and time:
+// `KVServer` in production and the simulator in tests. Both run this same code.
 //
-//  What it promises
-//  - A write is answered when this member has applied it, from its own state, and never before a
-//    quorum has it on disk.
-//  - A read is linearizable unless it asked to be serializable: one read round covers all reads
-//    that arrived together, and is served when the member has applied that far.
-//  - A write is applied at most once. It is offered again only with proof that the earlier offer
-//    can never commit; without proof, its outcome is reported as unknown.
-//  - The work of one turn is bounded, and shared among clients (`Scheduling/`).
-//  - Time and randomness enter with events only; two replicas fed the same events stay equal.
+// Guarantees
+// - A write gets its response from this member's own apply, and never before it is durable on a
+//   quorum.
+// - A read is linearizable unless it is marked serializable. One read round covers all reads that
+//   arrived together, and they are served once the member has applied the read index.
+// - A write is applied at most once. It is retried only with proof that the earlier attempt can
+//   never commit. Without proof, its outcome is reported as unknown.
+// - The work of one turn is bounded, and shared among clients (`Scheduling/`).
+// - Time and randomness enter only with events, so two replicas with the same events stay equal.
 //
-//  What it doesn't do
-//  - It opens no connection: who may talk as which member is checked by the shell's hello.
-//  - It doesn't measure how full a client's socket is; the shell says `watchPaused`, `clientPaused`
-//    and `memoryFull`.
+// Limits
+// - It opens no connections. The shell's handshake verifies the identity of peers.
+// - It does not monitor client sockets. The shell reports `watchPaused`, `clientPaused` and
+//   `memoryFull`.
 
-/// Names a client's call until it is answered; the shell chooses it and never reuses it.
+/// Identifies a client's request. The shell assigns it and never reuses it.
 public typealias RequestID = UInt64
-/// Names a client's connection; 0 stands for the server's own requests.
+/// Identifies a client's connection. 0 is used for the server's own requests.
 public typealias ClientID = UInt64
-/// Names a client's watch stream; the shell chooses it and never reuses it.
+/// Identifies a client's watch stream. The shell assigns it and never reuses it.
 public typealias WatchStreamID = UInt64
 
-/// One member of the cluster. It routes events to its components and keeps them in order; each
-/// component owns its state and its deadline, and names what else it touches in its parameters.
+/// One member of the cluster. It routes events to its components in a fixed order. Each component
+/// owns its state and its deadline, and receives anything else that it touches as a parameter.
 public struct Replica: ~Copyable {
     var node: NodeState
 
@@ -55,7 +55,8 @@ public struct Replica: ~Copyable {
     private var retention: ChangeRetention = ChangeRetention()
 
     let applyObserver: ApplyObserver?
-    /// When `.timer` is due next. Kept: who asks is spared a copy of all that it depends on.
+    /// When `.timer` is due next. It is stored, because computing it on demand would copy the state
+    /// that it depends on.
     public private(set) var nextDeadline: Microseconds = 0
     /// Buffers that `settle` reuses.
     var raftEffects: [Effect] = []
@@ -64,8 +65,8 @@ public struct Replica: ~Copyable {
     /// Whether committed entries wait for the next turn's budget.
     var isApplyDeferred: Bool = false
 
-    /// Told of each entry before and after it is applied, so that a shell can find out after a
-    /// crash which one it was.
+    /// Callbacks around the apply of each entry, so that after a crash the shell can identify the
+    /// entry that caused it.
     public struct ApplyObserver: Sendable {
         let begin: @Sendable (LogIndex) -> Void
         let end: @Sendable () -> Void
@@ -79,7 +80,7 @@ public struct Replica: ~Copyable {
         }
     }
 
-    /// A member that continues from what its directory held.
+    /// Creates a member from the state recovered from its data directory.
     public init(
         recovered: RecoveredReplica, settings: ReplicaSettings, attributes: MemberAttributes,
         boot: UInt64, seed: UInt64, now: Microseconds, applyObserver: ApplyObserver? = nil,
@@ -100,7 +101,7 @@ public struct Replica: ~Copyable {
         raftSettings.noOpDigest = entryDigest(noOp)
         let core = recovered.makeRaft(
             settings: raftSettings, seed: random.next(), now: now)
-        // A first process has promised nothing yet.
+        // On its first start, a member has no votes or acknowledgements that it could have lost.
         introductions = Introductions(
             of: recovered.starts.numbers.count > 1
                 ? core.configuration.members.filter { $0 != recovered.identity.memberID } : [],
@@ -121,7 +122,7 @@ public struct Replica: ~Copyable {
         {
             node.budget.beginTurn()
             apply(through: node.store.appliedIndex + 1, keyLimit: .max)
-            node.trimTail()  // What an entry took is memory for the next one's versions.
+            node.trimTail()  // Frees the entry's memory for the next entry's versions.
         }
         reports.review(node)
         reviewCorruption()
@@ -129,7 +130,7 @@ public struct Replica: ~Copyable {
 
     static let noOrigin = Origin(member: 0, boot: 0, sequence: 0)
 
-    /// Takes one event in and adds what it led to.
+    /// Handles one event and appends its effects to `sink`.
     public mutating func handle(
         _ event: consuming ReplicaEvent, now: Microseconds, into sink: inout [ReplicaEffect]
     ) {
@@ -201,7 +202,7 @@ public struct Replica: ~Copyable {
     }
 
     private func earliestDeadline() -> Microseconds {
-        // Two at a time: of more, `min` makes an array.
+        // Compare two at a time, because `min` with more arguments allocates an array.
         var deadline = max(node.core.nextDeadline, introductions.silentUntil)
         deadline = min(deadline, min(writes.nextDeadline(node), reads.nextDeadline))
         deadline = min(deadline, min(leases.nextDeadline(node), watches.nextDeadline(node)))
@@ -212,7 +213,7 @@ public struct Replica: ~Copyable {
         return min(deadline, min(replicator.nextDeadline(node), diskStall.nextDeadline(node)))
     }
 
-    /// Pause between the steps of work that has no deadline of its own.
+    /// The delay between the steps of work that has no deadline of its own.
     static let backgroundStepMicroseconds: Microseconds = 1_000
 
     private mutating func timerFired() {

@@ -2,79 +2,81 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// What a member is configured with.
+/// The configuration of a member.
 public struct ReplicaSettings: Sendable {
-    /// Consensus.
+    /// Raft's timeouts and limits.
     public var raft = RaftSettings()
-    /// The log.
+    /// The settings of the write-ahead log.
     public var log = DurableLogSettings()
-    /// The map.
+    /// The store's quota and limits.
     public var store = StoreLimits()
-    /// How much of the map is taken on at once.
+    /// The limits on the work of one step in the store.
     public var portions = Portions()
-    /// How snapshots go to a file and come from one.
+    /// The chunk sizes for reading and writing snapshots.
     public var snapshotPieces = SnapshotPieces()
-    /// What is read at once for a range, while everything else waits; a larger one is read in
-    /// steps. Chosen so that common ranges stay below it; where steps begin to pay isn't measured.
+    /// The size up to which a range is read directly on the event loop. A larger range is read in
+    /// steps. Common ranges stay below this limit; the break-even point has not been measured.
     public var directRange = RangeBounds(visits: 1_024, bytes: 256 << 10)
-    /// Bytes of a request or of a message on a watch stream.
+    /// The maximum size of a request, or of a message on a watch stream.
     public var maxRequestBytes: Int = .max
-    /// Operations in each list of a transaction.
+    /// The maximum number of operations in each list of a transaction.
     public var maxTxnOperations = 128
-    /// Entry bytes handed to the disk and not yet synced beyond which writes wait.
+    /// The size of the submitted but unsynced entries at which writes wait.
     public var maxUnsyncedBytes = 64 << 20
-    /// Bytes of writes in one frame to the leader, about.
+    /// The approximate maximum size of a frame of forwarded writes.
     public var forwardFrameBytes = 1 << 20
     /// How time is shared among clients.
     public var scheduling: SchedulingSettings = SchedulingSettings()
-    /// How long a call may wait before it is answered with an error.
+    /// How long a request may wait before it fails.
     public var requestTimeoutMicroseconds: Microseconds = 5_000_000
-    /// Calls that may wait here at the same time; more are refused, except lease renewals.
+    /// The maximum number of pending requests. Further requests are rejected, except lease
+    /// renewals.
     public var maxParkedRequests = 100_000
-    /// Log bytes since the last snapshot that lead to the next one, if that is larger than the last
-    /// snapshot itself.
+    /// The log growth in bytes that triggers a snapshot, provided that it also exceeds the last
+    /// snapshot's size.
     public var snapshotLogBytes = 128 << 20
-    /// Entries since the last snapshot that lead to the next one.
+    /// The number of entries since the last snapshot that triggers the next one.
     public var snapshotEntries: UInt64 = .max
-    /// Entries kept behind a snapshot for followers that are a little behind.
+    /// The number of entries retained before a snapshot, for followers that lag slightly.
     public var retainedEntries: UInt64 = 5_000
-    /// Bytes of those entries, at most: a start reads them all.
+    /// The maximum total size of those entries, all of which are read at startup.
     public var retainedBytes = 16 << 20
-    /// How long the log must rest before its last batch is protected by a marker.
+    /// How long the log must be idle before a marker is written to protect its last batch.
     public var idleMarkerMicroseconds: Microseconds = 200_000
-    /// Bytes of applied entries kept in memory for followers that are a little behind.
+    /// The size of the applied entries kept in memory for followers that lag slightly.
     public var maxTailBytes = 16 << 20
-    /// How often the remaining times of long leases are recorded.
+    /// The interval between checkpoints of the remaining TTLs of long leases.
     public var leaseCheckpointMicroseconds: Microseconds = 300_000_000
-    /// How often a member whose disk is full looks for room.
+    /// The interval at which a member with a full disk checks for free space.
     public var roomLookMicroseconds: Microseconds = 5_000_000
-    /// How often an idle watch that asked for it hears that nothing happened (etcd's interval).
+    /// The interval between progress notifications for an idle watch that requested them, as in
+    /// etcd.
     public var watchProgressMicroseconds: Microseconds = 600_000_000
-    /// How often a member under load puts on record what its disk holds.
+    /// The interval between a member's reports under load.
     public var reportMicroseconds: Microseconds = 5_000_000
     /// This member's zone and leader priority.
     public var placement: MemberPlacement = MemberPlacement()
-    /// How long a leader that an operator chose stays, although another has a higher priority.
+    /// How long a manual transfer holds leadership against a member with a higher priority.
     public var leaderHoldMicroseconds: Microseconds = 600_000_000
-    /// The longest pause between transfers to a preferred member that keeps failing.
+    /// The maximum backoff between transfers to a preferred member that keeps failing.
     public var maxLeaderBackoffMicroseconds: Microseconds = 600_000_000
-    /// How much history is kept.
+    /// The settings of automatic compaction.
     public var history = HistorySettings()
-    /// How old kept changes may become, in milliseconds; 0 for any age.
+    /// The retention period of the change history, in milliseconds; 0 for unlimited.
     public var keptMilliseconds: UInt64 = 90 * 86_400_000
-    /// How often a leader looks for kept changes that are too old.
+    /// The interval at which the leader expires old change records.
     public var keptReviewMicroseconds: Microseconds = 3_600_000_000
-    /// The newest rules that this member follows. Less than what the program knows only where an
-    /// upgrade is simulated.
+    /// The highest cluster version that this member supports. It is lowered only to simulate an
+    /// older release.
     public var supportedVersion = ClusterRules.newestVersion
-    /// The id for a member that is added with these peer URLs. Only simulations choose it; without
-    /// this it is random.
+    /// Returns the ID for a member that is added with these peer URLs. Only simulations set this;
+    /// otherwise the ID is random.
     package var memberID: (@Sendable ([String]) -> MemberID)?
 
-    /// The defaults.
+    /// Creates the default settings.
     public init() {}
 
-    /// What a member with these settings says of itself to others.
+    /// The profile that a member with these settings sends to its peers.
     public var profile: PeerProfile {
         guard supportedVersion > ClusterRules.firstVersion else { return .first }
         var abilities = PeerAbilities.all
@@ -99,7 +101,7 @@ public struct ReplicaSettings: Sendable {
             requestTimeoutMicroseconds, 5 * raft.electionTimeoutMicroseconds)
     }
 
-    /// The shortest lease, in seconds: ⌈1.5 × election timeout⌉.
+    /// The minimum lease TTL, in seconds: ⌈1.5 × election timeout⌉.
     var minLeaseSeconds: Int64 {
         Int64((raft.electionTimeoutMicroseconds * 3 / 2 + 999_999) / 1_000_000)
     }
@@ -107,18 +109,18 @@ public struct ReplicaSettings: Sendable {
 
 /// How much of a snapshot is written, synced and read at once.
 public struct SnapshotPieces: Equatable, Sendable {
-    /// Content bytes in one LZ4 frame, about.
+    /// The approximate number of uncompressed bytes in one LZ4 frame.
     public var frameBytes = 1 << 20
-    /// Bytes after which the file is synced: the log shares the disk, and a sync of hundreds of
-    /// megabytes at once would stand before its own.
+    /// The number of bytes between syncs. The log shares the disk, and one sync of hundreds of
+    /// megabytes would delay the log's syncs.
     public var syncBytes = 1 << 20
-    /// Bytes read from the file at a time.
+    /// The number of bytes read from the file at a time.
     public var readBytes = 1 << 20
 
-    /// The defaults.
+    /// Creates the default sizes.
     public init() {}
 
-    /// Whether the file is to be synced when a piece of it has been written.
+    /// Whether the file should be synced after the bytes from `start` to `end` are written.
     public func isSyncDue(from start: Int, to end: Int) -> Bool {
         end / syncBytes > start / syncBytes
     }

@@ -28,7 +28,7 @@ struct BackgroundApplyTests {
         return cluster.call(.deleteRange, body, on: position)
     }
 
-    @Test("the leader keeps its term and its leases, and nothing overtakes the entry")
+    @Test("the leader keeps its term and leases, and no later request overtakes the entry")
     func meanwhile() throws {
         let (cluster, leader) = try started(seed: 5)
         let lease = try cluster.grant(seconds: 3, on: leader)
@@ -56,7 +56,7 @@ struct BackgroundApplyTests {
         #expect(Set(cluster.nodes.map { $0.status!.stateHash }).count == 1)
     }
 
-    @Test("a snapshot that arrives meanwhile wins over the fork")
+    @Test("a snapshot that arrives during a background apply supersedes its result")
     func overtakenBySnapshot() throws {
         let (cluster, leader) = try started(seed: 6)
         let slow = (leader + 1) % 3

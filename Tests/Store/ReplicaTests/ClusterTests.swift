@@ -8,7 +8,7 @@ import Testing
 
 @Suite("A cluster of replicas")
 struct ClusterTests {
-    @Test("one member serves a put and a read at once")
+    @Test("a single member serves a put and a read immediately")
     func single() throws {
         let cluster = try TestCluster(size: 1, seed: 1)
         cluster.run(microseconds: 100_000)
@@ -40,7 +40,7 @@ struct ClusterTests {
         #expect(members.map(\.name) == ["n1", "n2", "n3"])
     }
 
-    @Test("every member answers a range beyond its bounds as it answers a small one")
+    @Test("every member returns the same result for a streamed range as for a direct one")
     func largeRanges() throws {
         var settings = TestCluster.fastSettings
         settings.directRange = RangeBounds(visits: 5, bytes: 1_000_000)
@@ -81,7 +81,7 @@ struct ClusterTests {
         }
     }
 
-    @Test("a read that its client gave up is forgotten, others are answered")
+    @Test("a cancelled read gets no response, and other reads still do")
     func cancelledRead() throws {
         let cluster = try TestCluster(size: 3, seed: 6)
         cluster.run(microseconds: 500_000)
@@ -98,19 +98,19 @@ struct ClusterTests {
         cluster.run(microseconds: 10_000_000)
         #expect(cluster.responses[given] == nil)
         guard case .failure(let failure)? = cluster.responses[kept] else {
-            Issue.record("the other read was not answered")
+            Issue.record("the other read got no response")
             return
         }
         #expect(failure.error == .noLeader)
     }
 
-    @Test("the leader's death is noticed by its closed links and costs little time")
+    @Test("followers detect a leader's exit from its closed links and fail over quickly")
     func failover() throws {
         let cluster = try TestCluster(size: 3, seed: 5)
         cluster.run(microseconds: 500_000)
         let leader = try #require(cluster.leaderPosition)
         cluster.crash(leader)
-        // Until its connections end, a write would still be sent to it.
+        // Wait until its connections close, or the write would still be forwarded to it.
         cluster.run(microseconds: 3_000)
         let survivor = (leader + 1) % 3
         let put = cluster.put("a", "1", on: survivor)
@@ -119,7 +119,7 @@ struct ClusterTests {
     }
 
     @Test(
-        "nothing acknowledged is lost through crashes, loss and partitions, and all members agree",
+        "acknowledged writes survive crashes, message loss and partitions, and all members agree",
         arguments: 0..<40)
     func chaos(seed: UInt64) throws {
         let cluster = try TestCluster(size: seed % 4 == 0 ? 5 : 3, seed: 1_000 + seed)
@@ -152,7 +152,7 @@ struct ClusterTests {
         }
         let hashes = Set(cluster.nodes.map { $0.status!.stateHash })
         #expect(hashes.count == 1, "seed \(seed)")
-        // Every call was answered one way or the other.
+        // Every request has succeeded or failed, unless a member restarted.
         #expect(
             puts.allSatisfy { put in
                 cluster.responses[put.request] != nil || cluster.nodes.contains { $0.boot > 1 }

@@ -4,9 +4,9 @@ import Replica
 import TestSupport
 import Testing
 
-@Suite("Calls that can't be answered in time")
+@Suite("Request deadlines")
 struct DeadlineTests {
-    /// A follower that reaches nobody, and the time at which it was cut off.
+    /// Returns a cluster with a follower that is partitioned from its peers.
     private func isolated(seed: UInt64) throws -> (cluster: TestCluster, follower: Int) {
         let cluster = try TestCluster(size: 3, seed: seed)
         cluster.run(microseconds: 500_000)
@@ -27,7 +27,7 @@ struct DeadlineTests {
 
     private struct Unexpected: Error {}
 
-    @Test("a read is answered shortly before its client's deadline, with etcd's error")
+    @Test("a read fails with etcd's error shortly before its client's deadline")
     func read() throws {
         let (cluster, follower) = try isolated(seed: 41)
         let start = cluster.now
@@ -43,7 +43,7 @@ struct DeadlineTests {
         #expect(try failure(patient, cluster).error == .noLeader)
     }
 
-    @Test("a client that would wait longer than this member does gets the member's error")
+    @Test("a request with a longer timeout than the member's fails at the member's timeout")
     func patientClient() throws {
         let (cluster, follower) = try isolated(seed: 42)
         let start = cluster.now
@@ -53,11 +53,11 @@ struct DeadlineTests {
         #expect(try failure(read, cluster).error == .noLeader)
     }
 
-    @Test("a write in time says what became of it: never sent, or unknown")
+    @Test("a timed-out write reports whether it was never sent or its outcome is unknown")
     func write() throws {
         let (cluster, follower) = try isolated(seed: 43)
         let start = cluster.now
-        // The follower still takes the leader for one: the write leaves, and is lost.
+        // The follower still has a leader, so the write is forwarded and lost.
         let sent = cluster.put("a", "1", timeout: 300_000, on: follower)
         cluster.run(microseconds: 3_000_000)
         #expect(cluster.answeredAt[sent] == start + 280_000)
@@ -68,7 +68,7 @@ struct DeadlineTests {
         #expect(try failure(unsent, cluster).detail.contains("nothing was written"))
     }
 
-    @Test("a lease call keeps its client's deadline")
+    @Test("a lease request fails before its client's deadline")
     func lease() throws {
         let (cluster, follower) = try isolated(seed: 44)
         let start = cluster.now
@@ -78,7 +78,7 @@ struct DeadlineTests {
         #expect(try failure(renewal, cluster).error == .timeout)
     }
 
-    @Test("a leader that stepped down in its term is not asked without end")
+    @Test("a follower backs off from a leader that stepped down in its term")
     func steppedDown() throws {
         let cluster = try TestCluster(size: 3, seed: 45)
         cluster.run(microseconds: 500_000)
@@ -87,7 +87,7 @@ struct DeadlineTests {
         let put = cluster.put("a", "1", on: leader)
         cluster.run(microseconds: 50_000)
         #expect(cluster.succeeded(put))
-        // 1. The leader is heard but hears nobody: it steps down, and its notice is lost.
+        // 1. The leader can send but not receive. It steps down, and its notice is lost.
         cluster.tap = { [unowned cluster] from, to, frame in
             guard case .steppedDown? = try? PeerCodec.decode(frame, from: 1, to: 2) else { return }
             cluster.cut.insert([from, to])
@@ -96,7 +96,7 @@ struct DeadlineTests {
         while cluster.nodes[leader].status!.isLeader { cluster.run(microseconds: 10_000) }
         let term = cluster.nodes[leader].status!.term
         cluster.cut = []
-        // 2. A follower asks it until it hears of another leader.
+        // 2. A follower retries its read there until another leader is elected.
         let before = cluster.frameCounts[[followers[0], leader], default: 0]
         let read = cluster.get("a", on: followers[0])
         var sent = 0
@@ -106,8 +106,8 @@ struct DeadlineTests {
             try #require(cluster.now < 60_000_000)
         }
         #expect(cluster.nodes[followers[0]].status!.term > term)
-        #expect((2...12).contains(sent), "\(sent) frames to a member that doesn't lead")
-        // 3. Then it is answered.
+        #expect((2...12).contains(sent), "\(sent) frames were sent to the former leader")
+        // 3. The new leader confirms the read.
         cluster.run(microseconds: 200_000)
         #expect(TestCluster.value(in: try #require(cluster.responses[read]).get()) == "1")
     }

@@ -6,20 +6,20 @@ import Testing
 
 @testable import Replica
 
-/// Members whose states differ: found out, silenced and mended.
-@Suite("Members whose data differs")
+/// A member whose state has diverged is detected, stops serving and is repaired.
+@Suite("Corruption alarms")
 struct DoubtTests {
     private func cluster(size: Int = 3) throws -> TestCluster {
         let cluster = try TestCluster(size: size, seed: 31)
         cluster.run(microseconds: 3_000_000)
         _ = cluster.put("k", "value", on: 0)
-        // So long that all have told their state.
+        // Run until all members have reported their state hashes.
         cluster.run(microseconds: 20_000_000)
         #expect(cluster.nodes.allSatisfy { $0.status?.alarms == [] })
         return cluster
     }
 
-    /// Writes for so long that the members compare their states.
+    /// Writes for long enough that the members compare their state hashes.
     private func write(to cluster: TestCluster, on position: Int) {
         for number in 0..<40 {
             _ = cluster.put("k\(number)", "value", on: position)
@@ -36,7 +36,7 @@ struct DoubtTests {
     }
 
     @Test(
-        "who differs from the others serves nothing, doesn't lead, and is mended",
+        "a corrupt member stops serving, gives up leadership, and is repaired by a resync",
         arguments: [true, false])
     func minority(isLeader: Bool) throws {
         let cluster = try cluster()
@@ -56,7 +56,7 @@ struct DoubtTests {
         #expect(failure(refused, cluster) == .corrupt)
         #expect(cluster.succeeded(served))
 
-        // It needs a vote all the same.
+        // The corrupt member still votes and replicates.
         cluster.crash((wrong + 2) % 3)
         cluster.run(microseconds: 3_000)
         let written = cluster.put("k", "other", on: healthy)
@@ -75,14 +75,14 @@ struct DoubtTests {
         let hashes = Set(cluster.nodes.compactMap { $0.status?.stateHash })
         #expect(hashes.count == 1)
 
-        // Also after a restart, from what is on its disk.
+        // The repair survives a restart.
         cluster.crash(wrong)
         try cluster.start(wrong)
         write(to: cluster, on: healthy)
         #expect(cluster.nodes[healthy].status?.alarms == [])
     }
 
-    @Test("where nobody can tell who is right, nobody serves, until somebody says who is")
+    @Test("without a majority state, no member serves until an operator resyncs one")
     func split() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leaderPosition)
@@ -98,7 +98,7 @@ struct DoubtTests {
         let order = AlarmRequest(action: .resync, member: MemberID(other + 1), kind: .corrupt)
         _ = cluster.call(.alarm, order.encode(), on: leader)
         cluster.run(microseconds: 60_000_000)
-        // Who was away has yet to tell.
+        // The member that was down has not reported its hash yet.
         let third = (leader + 2) % 3
         #expect(
             cluster.nodes[leader].status?.alarms
@@ -111,7 +111,7 @@ struct DoubtTests {
         #expect(served.allSatisfy(cluster.succeeded))
     }
 
-    @Test("a restart mends what was wrong in memory alone")
+    @Test("a restart repairs corruption that was only in memory")
     func restart() throws {
         var settings = TestCluster.fastSettings
         settings.snapshotEntries = 10_000
@@ -127,7 +127,7 @@ struct DoubtTests {
         #expect(cluster.nodes[0].status?.alarms == [])
     }
 
-    @Test("a third member that comes back decides")
+    @Test("a returning third member breaks the tie between two states")
     func decided() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leaderPosition)
@@ -143,7 +143,7 @@ struct DoubtTests {
                 == [Alarm(member: MemberID(wrong + 1), kind: .corrupt)])
     }
 
-    @Test("nobody is mended who isn't in doubt")
+    @Test("a resync of a member without a corruption alarm is rejected")
     func healthy() throws {
         let cluster = try cluster()
         let order = AlarmRequest(action: .resync, member: 2, kind: .corrupt)

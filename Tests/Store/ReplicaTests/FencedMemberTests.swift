@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Fencing")
 struct FencedMemberTests {
-    @Test("fenced members reject clients, and send nothing for consensus", arguments: [1, 3])
+    @Test("fenced members reject clients and send no Raft messages", arguments: [1, 3])
     func silent(size: Int) throws {
         let cluster = try TestCluster(size: size, seed: 3)
         cluster.run(microseconds: 2_000_000)

@@ -18,7 +18,8 @@ struct FirstWriteTests {
     }
 
     @Test(
-        "is in the change history although it came before the cluster version", arguments: [1, 3])
+        "a write that precedes the cluster version is still in the change history",
+        arguments: [1, 3])
     func isRetained(size: Int) throws {
         let cluster = try TestCluster(size: size, seed: 7)
         try #require(cluster.nodes[0].status?.rulesVersion == ClusterRules.firstVersion)
@@ -28,7 +29,7 @@ struct FirstWriteTests {
         #expect(cluster.nodes.allSatisfy { $0.status!.keptBytes > 0 })
     }
 
-    @Test("goes ahead when the version cannot rise", arguments: [true, false])
+    @Test("the first write proceeds if the cluster version cannot rise", arguments: [true, false])
     func withoutVersion(isAbsent: Bool) throws {
         let cluster = try TestCluster(size: 3, seed: 8) {
             if !isAbsent, $0.identity.memberID == 3 { $0.rulesVersion = 1 }

@@ -9,7 +9,7 @@ import Testing
 struct FullDiskTests {
     private func cluster(size: Int) throws -> (cluster: TestCluster, leader: Int) {
         var settings = TestCluster.fastSettings
-        // Snapshots would set segments free.
+        // Disable snapshots, which would free segments.
         settings.snapshotEntries = .max
         let cluster = try TestCluster(size: size, seed: 21, settings: settings)
         cluster.run(microseconds: 1_500_000)
@@ -22,7 +22,7 @@ struct FullDiskTests {
         }
     }
 
-    /// Puts one value after the other, a log segment for some 60 of them.
+    /// Puts values one at a time. About 60 of them fill a log segment.
     private func put(_ count: Int, to cluster: TestCluster, on position: Int) -> [RequestID] {
         (0..<count).map { number in
             let request = cluster.put(
@@ -37,7 +37,7 @@ struct FullDiskTests {
         return failure
     }
 
-    @Test("hands leadership to one that has room, and clients lose nothing")
+    @Test("a leader with a full disk transfers leadership to a member with disk space")
     func leader() throws {
         let (cluster, leader) = try cluster(size: 3)
         fill(cluster, [leader])
@@ -47,7 +47,8 @@ struct FullDiskTests {
         #expect(cluster.leaderPosition != leader)
         let successor = try #require(cluster.leaderPosition)
         #expect(cluster.nodes.allSatisfy { $0.isRunning })
-        // What it could still write it followed; then it refuses what it couldn't tell the outcome of.
+        // The former leader follows while its segment has space. Then it rejects writes, because it
+        // could not learn their outcome.
         let firstRefused = requests.firstIndex { !cluster.succeeded($0) } ?? requests.count
         #expect(firstRefused > 60)
         for request in requests[firstRefused...] {
@@ -65,7 +66,7 @@ struct FullDiskTests {
             cluster.nodes[leader].status?.stateHash == cluster.nodes[successor].status?.stateHash)
     }
 
-    @Test("refuses writes, serves reads and goes on by itself where nobody has room")
+    @Test("if all disks are full, writes fail, reads succeed, and writes resume with free space")
     func nobody() throws {
         for size in [1, 3] {
             let (cluster, leader) = try cluster(size: size)
@@ -92,7 +93,7 @@ struct FullDiskTests {
         }
     }
 
-    @Test("is left behind by its leader, which doesn't send it the same over and over")
+    @Test("a follower with a full disk falls behind, and the leader does not keep resending")
     func follower() throws {
         let (cluster, leader) = try cluster(size: 3)
         let full = (leader + 1) % 3
@@ -108,7 +109,8 @@ struct FullDiskTests {
         #expect(behind.status!.lastIndex < cluster.nodes[leader].status!.lastIndex - 50)
         sentBytes = 0
         cluster.run(microseconds: 10_000_000)
-        // Two looks at what it would take, and a hundred heartbeats: each could bring 4 KiB.
+        // Allow for two retries of the appends and a hundred heartbeats. A resend at each heartbeat
+        // would add 4 KiB.
         #expect(sentBytes < 100_000, "\(sentBytes)")
 
         behind.disk.capacity = .max
@@ -117,7 +119,7 @@ struct FullDiskTests {
         #expect(behind.status?.stateHash == cluster.nodes[leader].status?.stateHash)
     }
 
-    @Test("has room for its vote, whatever its leader has sent")
+    @Test("a follower with a full disk can still record its vote")
     func vote() throws {
         let (cluster, leader) = try cluster(size: 3)
         let full = (leader + 1) % 3
@@ -129,7 +131,7 @@ struct FullDiskTests {
         #expect(cluster.leaderPosition == (leader + 2) % 3)
     }
 
-    @Test("makes room for its log with a snapshot, if there is some for that")
+    @Test("a member with a nearly full disk frees log segments with a snapshot")
     func snapshot() throws {
         let (cluster, leader) = try cluster(size: 1)
         let disk = cluster.nodes[leader].disk
@@ -146,7 +148,7 @@ struct FullDiskTests {
         #expect(cluster.succeeded(later), "\(String(describing: cluster.responses[later]))")
     }
 
-    @Test("tries a snapshot again that found no room, later and later")
+    @Test("a snapshot that fails on a full disk is retried with backoff")
     func snapshotWithoutRoom() throws {
         var settings = TestCluster.fastSettings
         settings.log.segmentByteCount = 1 << 20

@@ -4,7 +4,7 @@ import RaftCore
 import Replica
 import Testing
 
-@Suite("Leaders that fail without dying")
+@Suite("Leaders that fail without exiting")
 struct GrayFailureTests {
     private static let timeout = TestCluster.fastSettings.raft.electionTimeoutMicroseconds
 
@@ -41,7 +41,7 @@ struct GrayFailureTests {
     }
 
     @Test(
-        "a write to a survivor outlasts a silent leader", arguments: [3, 5],
+        "a write at a follower survives the leader's partition", arguments: [3, 5],
         1...10 as ClosedRange<UInt64>)
     func silentLeader(size: Int, seed: UInt64) throws {
         let (cluster, leader) = try started(size: size, seed: seed)
@@ -50,7 +50,8 @@ struct GrayFailureTests {
     }
 
     @Test(
-        "a leader that hears nobody steps down and says so", arguments: 1...5 as ClosedRange<UInt64>
+        "a leader that cannot receive steps down and announces it",
+        arguments: 1...5 as ClosedRange<UInt64>
     )
     func oneWayCut(seed: UInt64) throws {
         let (cluster, leader) = try started(seed: seed)
@@ -58,7 +59,7 @@ struct GrayFailureTests {
         try expectWrite(on: (leader + 1) % 3, of: cluster, within: Self.timeout * 130 / 100)
     }
 
-    @Test("a deposed leader offers its own overwritten proposal again")
+    @Test("a deposed leader retries its own overwritten proposal")
     func ownProposal() throws {
         let (cluster, leader) = try started()
         let revision = cluster.nodes[leader].status!.revision
@@ -71,7 +72,7 @@ struct GrayFailureTests {
         #expect(cluster.nodes.allSatisfy { $0.status?.revision == revision + 1 })
     }
 
-    @Test("a write that a snapshot may contain is not offered again")
+    @Test("a write that a snapshot may contain is not retried")
     func snapshot() throws {
         let cluster = try TestCluster(size: 3, seed: 1)
         cluster.run(microseconds: 2 * Self.timeout)
@@ -97,7 +98,7 @@ struct GrayFailureTests {
         #expect(failure.error == .timeoutDueToLeaderFailure)
     }
 
-    @Test("a leader with a hung disk reports it and hands over")
+    @Test("a leader with a hung disk reports it and transfers leadership")
     func hungDisk() throws {
         let (cluster, leader) = try started()
         cluster.diskFreeAt[leader] = cluster.now + 5 * Self.timeout
@@ -109,7 +110,7 @@ struct GrayFailureTests {
         #expect(cluster.nodes[leader].status?.isDiskStalled == false)
     }
 
-    @Test("it stays if the others cannot commit without it")
+    @Test("a leader with a hung disk stays if the others cannot commit without it")
     func allDisksHung() throws {
         let (cluster, leader) = try started()
         for position in [leader, (leader + 1) % 3] {
@@ -120,7 +121,7 @@ struct GrayFailureTests {
         #expect(cluster.nodes[leader].status?.term == term)
     }
 
-    @Test("a preferred member that fails whenever it leads gets leadership ever more rarely")
+    @Test("transfers to a preferred member that keeps failing as the leader back off")
     func sickPreferredMember() throws {
         let (cluster, preferred) = try started {
             $0.placement.leaderPriority = $0.identity.memberID == 1 ? 100 : 50
@@ -144,7 +145,7 @@ struct GrayFailureTests {
             zip(pauses, [5, 10, 20, 40, 80]).allSatisfy { ($1...$1 + 2).contains($0) }, "\(pauses)")
     }
 
-    @Test("a follower that is cut off again and again does not blame the preferred leader")
+    @Test("a repeatedly partitioned follower does not back off from the preferred leader")
     func falseSuspicion() throws {
         let (cluster, preferred) = try started {
             $0.placement.leaderPriority = $0.identity.memberID == 1 ? 100 : 50
@@ -165,7 +166,7 @@ struct GrayFailureTests {
     }
 
     @Test(
-        "leaders that change faster than a lease runs out do not keep it alive",
+        "a lease expires even if leaders change faster than its TTL",
         arguments: [false, true])
     func leaseUnderChangingLeaders(isRenewed: Bool) throws {
         let (cluster, first) = try started()

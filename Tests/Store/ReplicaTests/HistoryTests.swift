@@ -6,8 +6,8 @@ import Testing
 
 @testable import Replica
 
-/// History yields by itself: to its retention, and to writes that need the space.
-@Suite("Compactions that nobody asked for")
+/// The leader compacts the history after its retention period, and when writes need the space.
+@Suite("Automatic compaction")
 struct HistoryTests {
     private func cluster(
         quota: UInt64 = 1 << 30, _ change: (inout HistorySettings) -> Void
@@ -28,7 +28,7 @@ struct HistoryTests {
         }
     }
 
-    @Test("writes to few keys go on for ever, and the last minutes are spared while there is room")
+    @Test("compaction keeps overwrites within the quota, and spares recent history")
     func space() throws {
         let cluster = try cluster(quota: 10_000) { $0.sparedMicroseconds = 2_000_000 }
         let requests = put(1_000, to: cluster)
@@ -37,19 +37,19 @@ struct HistoryTests {
         #expect(cluster.compactions.allSatisfy { $0.reason == .space && $0.logicalBytes > 8_000 })
         let status = try #require(cluster.nodes[0].status)
         #expect(status.logicalBytes <= 10_000)
-        // Ten puts a second, so 20 revisions in the time that is spared.
+        // At ten puts per second, the spared period has 20 revisions.
         let newest = try #require(cluster.compactions.last)
         #expect(newest.revision <= status.revision - 20)
     }
 
-    @Test("the youngest history yields, too, before a write is refused")
+    @Test("recent history is compacted too before a write is rejected")
     func urgent() throws {
         let cluster = try cluster(quota: 10_000) { $0.sparedMicroseconds = 1_000_000_000 }
         #expect(put(300, to: cluster).allSatisfy(cluster.succeeded))
         #expect(cluster.compactions.map(\.logicalBytes).filter { $0 <= 9_700 } == [])
     }
 
-    @Test("large writes in quick succession are never refused while history can yield")
+    @Test("a burst of large writes is never rejected while history can be compacted")
     func largeWrites() throws {
         let cluster = try cluster(quota: 40_000) { $0.sparedMicroseconds = 1_000_000_000 }
         let value = String(repeating: "x", count: 4_000)
@@ -62,7 +62,7 @@ struct HistoryTests {
         #expect(requests.allSatisfy(cluster.succeeded))
     }
 
-    @Test("live keys don't yield: writes are refused, deletions aren't, and then writes go on")
+    @Test("when live keys fill the quota, writes are rejected until keys are deleted")
     func liveKeys() throws {
         let cluster = try cluster(quota: 10_000) { _ in }
         let requests = put(120, to: cluster, keys: 120)
@@ -82,13 +82,13 @@ struct HistoryTests {
         #expect(put(50, to: cluster, keys: 50).allSatisfy(cluster.succeeded))
     }
 
-    @Test("what is older than the retention goes, whoever leads")
+    @Test("revisions older than the retention period are compacted, also after a leader change")
     func periodic() throws {
         let cluster = try cluster { $0.retention = .microseconds(10_000_000) }
         _ = put(100, to: cluster)
         #expect(cluster.compactions.isEmpty)
         cluster.crash(try #require(cluster.leaderPosition))
-        // By its own clock each member knows how old a revision is.
+        // Each member tracks the age of revisions with its own clock.
         cluster.run(microseconds: 5_000_000)
         let compacted = try #require(cluster.compactions.first)
         #expect(compacted.reason == .retention)
@@ -98,7 +98,7 @@ struct HistoryTests {
         #expect(newest.revision == cluster.nodes.compactMap(\.status?.revision).max())
     }
 
-    @Test("so many revisions are kept")
+    @Test("revision retention keeps the configured number of revisions")
     func revisions() throws {
         let cluster = try cluster {
             $0.retention = .revisions(20)

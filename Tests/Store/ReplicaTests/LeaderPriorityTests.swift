@@ -28,7 +28,7 @@ struct LeaderPriorityTests {
     func returns() throws {
         let cluster = try cluster([0, 50, 100])
         for round in 0..<4 {
-            // Long enough for its last failure to be forgotten.
+            // Run long enough to reset the backoff from its last failure.
             cluster.run(microseconds: 60 * Self.timeout)
             #expect(cluster.leaderPosition == 2)
             cluster.crash(2)
@@ -58,7 +58,7 @@ struct LeaderPriorityTests {
         #expect(cluster.leaderPosition == 1 && term(cluster) == before + 1)
     }
 
-    @Test("the lowest priority leads at once when only its log can win")
+    @Test("the member with the lowest priority is elected quickly if only its log can win")
     func lastResort() throws {
         let cluster = try cluster([0, 50, 100])
         cluster.cut = [[2, 1]]
@@ -72,14 +72,14 @@ struct LeaderPriorityTests {
         #expect(cluster.leaderPosition == 1)
     }
 
-    @Test("equal priorities move nothing", arguments: [UInt8(0), 50, 100])
+    @Test("equal priorities cause no transfer", arguments: [UInt8(0), 50, 100])
     func equal(priority: UInt8) throws {
         let cluster = try cluster([priority, priority, priority])
         #expect(term(cluster) == 1)
         #expect(cluster.nodes.allSatisfy { $0.preferredTransfers.isEmpty })
     }
 
-    @Test("a leader that shuts down hands over by priority, and does not get leadership back")
+    @Test("a leader that shuts down transfers by priority, and does not get leadership back")
     func shutdown() throws {
         let cluster = try cluster([0, 10, 60, 20, 100])
         cluster.deliver(.shuttingDown, to: 4)
@@ -90,7 +90,7 @@ struct LeaderPriorityTests {
         #expect(term(cluster) == settled)
     }
 
-    @Test("a manual transfer holds for the stated time")
+    @Test("a manual transfer holds for the configured time")
     func hold() throws {
         let cluster = try cluster([0, 50, 100])
         var body: [UInt8] = []
@@ -103,7 +103,7 @@ struct LeaderPriorityTests {
         #expect(cluster.leaderPosition == 2)
     }
 
-    @Test("a member with a full disk is no target until it has space again")
+    @Test("a member with a full disk is not a transfer target until it has space again")
     func fullDisk() throws {
         let cluster = try cluster([0, 50, 100])
         cluster.nodes[2].disk.capacity = cluster.nodes[2].disk.usedBytes
@@ -121,7 +121,7 @@ struct LeaderPriorityTests {
     @Test("failed transfers back off")
     func backoff() throws {
         let cluster = try cluster([0, 50, 100])
-        // Only the order to campaign is lost.
+        // Only the `timeoutNow` message is lost.
         cluster.tap = { [unowned cluster] from, to, frame in
             guard case .raft(let message, _)? = try? PeerCodec.decode(frame, from: 1, to: 2) else {
                 return cluster.cut = []
@@ -135,7 +135,7 @@ struct LeaderPriorityTests {
         #expect(pauses == [5, 10, 20, 40, 60, 60])
     }
 
-    @Test("a member of an older release gets no new message")
+    @Test("a member of an older release is sent no placement messages")
     func olderRelease() throws {
         let cluster = try TestCluster(size: 3, seed: 1) { node in
             if node.identity.memberID == 1 { node.rulesVersion = ClusterRules.versionWithMemory }

@@ -4,23 +4,24 @@ import Replica
 import TestSupport
 import Testing
 
-@Suite("Leases when the leader can't write")
+@Suite("Leases while the leader cannot propose")
 struct LeaseHandOverTests {
-    /// Long enough to be recorded in the log, every so often.
+    /// A TTL that is long enough to be checkpointed.
     private static let seconds: Int64 = 100
     private static let checkpointMicroseconds: Microseconds = 20_000_000
 
     private func started(size: Int, seed: UInt64) throws -> TestCluster {
         var settings = TestCluster.fastSettings
         settings.leaseCheckpointMicroseconds = Self.checkpointMicroseconds
-        // What happens here takes long: snapshots would only be in the way.
+        // Disable snapshots, which would only slow down these long runs.
         settings.snapshotEntries = .max
         let cluster = try TestCluster(size: size, seed: seed, settings: settings)
         cluster.run(microseconds: 500_000)
         return cluster
     }
 
-    /// A leader that can't hand over, because its target doesn't hear it, and believes that it is.
+    /// Starts a transfer that cannot complete, because the target is unreachable, and returns the
+    /// leader.
     private func transferring(_ cluster: TestCluster) throws -> Int {
         let leader = try #require(cluster.leaderPosition)
         let target = (leader + 1) % 3
@@ -42,19 +43,19 @@ struct LeaseHandOverTests {
         return TestCluster.integer(3, in: message) == Self.seconds
     }
 
-    @Test("a checkpointed lease is renewed for good: its checkpoint is cleared first")
+    @Test("a renewal clears the lease's checkpoint, so it survives a restart")
     func renewal() throws {
         let cluster = try started(size: 1, seed: 51)
         let lease = try cluster.grant(seconds: Self.seconds, on: 0)
         cluster.run(microseconds: 50_000_000)
         #expect(try left(lease, cluster, on: 0) <= 51)
-        // A successor counts from the checkpoint that was made last.
+        // A new leader resumes from the last checkpoint.
         cluster.crash(0)
         try cluster.start(0)
         cluster.run(microseconds: 500_000)
         let fromCheckpoint = try left(lease, cluster, on: 0)
         #expect((50...62).contains(fromCheckpoint), "\(fromCheckpoint)")
-        // And from the whole time once the lease was renewed.
+        // After a renewal, it resumes from the full TTL.
         let renewal = cluster.leaseCall(.leaseKeepAlive, lease, on: 0)
         cluster.run(microseconds: 100_000)
         #expect(try isAlive(renewal, cluster))
@@ -64,7 +65,7 @@ struct LeaseHandOverTests {
         #expect(try left(lease, cluster, on: 0) >= Self.seconds - 1)
     }
 
-    @Test("a last will is carried out in time, however often the member starts anew")
+    @Test("a last will runs on time despite frequent restarts")
     func lastWill() throws {
         let cluster = try started(size: 1, seed: 54)
         let lease = try cluster.grant(seconds: Self.seconds, on: 0)
@@ -91,11 +92,11 @@ struct LeaseHandOverTests {
             cluster.run(microseconds: 500_000)
         }
         let seconds = Double(cluster.now - start) / 1e6
-        // Each of eleven starts may add a twentieth.
+        // Each of the eleven starts may add a twentieth of the TTL.
         #expect((100...160).contains(seconds), "\(seconds)")
     }
 
-    @Test("a checkpointed lease is renewed although the log is full for a moment")
+    @Test("a checkpointed lease is renewed although the log briefly rejects proposals")
     func full() throws {
         let cluster = try started(size: 1, seed: 52)
         let lease = try cluster.grant(seconds: Self.seconds, on: 0)
@@ -105,7 +106,7 @@ struct LeaseHandOverTests {
         try cluster.start(0)
         cluster.run(microseconds: 500_000)
         let put = cluster.put("a", "1", on: 0)
-        // Nothing is synced in no time: the entry that clears the checkpoint is refused.
+        // The put is not synced yet, so the entry that clears the checkpoint is rejected.
         let renewal = cluster.leaseCall(.leaseKeepAlive, lease, on: 0)
         #expect(cluster.responses[renewal] == nil)
         cluster.run(microseconds: 100_000)
@@ -117,7 +118,7 @@ struct LeaseHandOverTests {
         #expect(try left(lease, cluster, on: 0) >= Self.seconds - 1)
     }
 
-    @Test("a checkpointed lease is renewed when a hand-over that was under way has failed")
+    @Test("a checkpointed lease is renewed after a leadership transfer has failed")
     func failedHandOver() throws {
         let cluster = try started(size: 3, seed: 53)
         let lease = try cluster.grant(seconds: Self.seconds, on: 0)
@@ -127,7 +128,7 @@ struct LeaseHandOverTests {
         let renewals = (0..<3).map { cluster.leaseCall(.leaseKeepAlive, lease, on: $0) }
         cluster.run(microseconds: 200_000)
         #expect(cluster.nodes[leader].status!.isTransferring)
-        // Before the checkpoint is cleared nobody may be promised anything.
+        // No renewal may be acknowledged before the checkpoint is cleared.
         #expect(renewals.allSatisfy { cluster.responses[$0] == nil })
         cluster.cut = []
         cluster.run(microseconds: 2_000_000)
@@ -137,7 +138,7 @@ struct LeaseHandOverTests {
     }
 
     @Test(
-        "a checkpointed lease is renewed by the leader that took over meanwhile", arguments: 0..<3)
+        "a checkpointed lease is renewed by the new leader after a transfer", arguments: 0..<3)
     func handOver(position: Int) throws {
         let cluster = try started(size: 3, seed: 54)
         let lease = try cluster.grant(seconds: Self.seconds, on: 0)
@@ -152,7 +153,7 @@ struct LeaseHandOverTests {
         #expect(try left(lease, cluster, on: position) >= Self.seconds - 1)
     }
 
-    @Test("a lease that ends while leadership is handed over in vain ends soon after, not before")
+    @Test("a lease that is due during a failed transfer expires soon after the transfer ends")
     func refusedExpiry() throws {
         let cluster = try started(size: 3, seed: 55)
         let lease = try cluster.grant(seconds: 5, on: 0)
@@ -163,11 +164,11 @@ struct LeaseHandOverTests {
         let before = cluster.nodes[leader].status!.lastIndex
         let effects = cluster.effectCount
         cluster.run(microseconds: 700_000)
-        // It is due, and nothing can be proposed.
+        // The lease is due, but its expiry cannot be proposed.
         #expect(cluster.nodes[leader].status!.isTransferring)
         #expect(cluster.nodes[leader].status!.lastIndex == before)
         #expect(cluster.effectCount - effects < 200)
-        // A renewal that comes now still counts: the expiry isn't in the log.
+        // A renewal still succeeds, because the expiry is not in the log.
         let renewal = cluster.leaseCall(.leaseKeepAlive, lease, on: leader)
         cluster.run(microseconds: 50_000)
         let message = try #require(cluster.responses[renewal]).get()
@@ -175,7 +176,7 @@ struct LeaseHandOverTests {
         cluster.run(microseconds: 4_700_000)
         let other = try cluster.grant(seconds: 100, on: leader)
         _ = try transferring(cluster)
-        // It is due before the hand-over is given up.
+        // The lease becomes due before the transfer is abandoned.
         cluster.run(microseconds: 1_300_000)
         #expect(cluster.leaderPosition == leader)
         cluster.cut = []

@@ -18,7 +18,9 @@ struct LeaseTests {
         return cluster
     }
 
-    @Test("a lease that nobody renews takes its keys along, not before its time", arguments: 0..<3)
+    @Test(
+        "a lease that is not renewed expires with its keys, but not before its TTL",
+        arguments: 0..<3)
     func expiry(position: Int) throws {
         let cluster = try started(seed: 11)
         let lease = try cluster.grant(seconds: 5, on: position)
@@ -46,11 +48,11 @@ struct LeaseTests {
         cluster.run(microseconds: 3_500_000)
         let late = cluster.leaseCall(.leaseKeepAlive, lease, on: position)
         cluster.run(microseconds: 100_000)
-        // Zero is left out of the message.
+        // A TTL of zero is omitted from the message.
         #expect(TestCluster.integer(3, in: try #require(cluster.responses[late]).get()) == nil)
     }
 
-    @Test("what is left of a lease can be asked at any member", arguments: 0..<3)
+    @Test("any member returns a lease's remaining TTL", arguments: 0..<3)
     func timeToLive(position: Int) throws {
         let cluster = try started(seed: 13)
         let lease = try cluster.grant(seconds: 60, on: 1)
@@ -58,7 +60,7 @@ struct LeaseTests {
         let query = cluster.leaseCall(.leaseTimeToLive, lease, on: position)
         cluster.run(microseconds: 100_000)
         let answer = try #require(cluster.responses[query]).get()
-        // Whole seconds: a little less than 50 are left.
+        // A little less than 50 seconds remain, which is rounded down.
         #expect(TestCluster.integer(3, in: answer) == 49)
         #expect(TestCluster.integer(4, in: answer) == 60)
         let unknown = cluster.leaseCall(.leaseTimeToLive, 4711, on: position)
@@ -66,7 +68,7 @@ struct LeaseTests {
         #expect(TestCluster.integer(3, in: try #require(cluster.responses[unknown]).get()) == -1)
     }
 
-    @Test("a failover neither ends a lease early nor keeps it for ever")
+    @Test("a failover neither expires a lease early nor keeps it forever")
     func failover() throws {
         let cluster = try started(seed: 14)
         let lease = try cluster.grant(seconds: 4, on: 0)
@@ -83,12 +85,12 @@ struct LeaseTests {
     }
 
     @Test(
-        "a renewal that meets the expiry's entry under way learns its outcome", arguments: [1, 3])
+        "a renewal that races with a proposed expiry waits for its outcome", arguments: [1, 3])
     func renewalAgainstExpiry(size: Int) throws {
         let cluster = try TestCluster(size: size, seed: 16)
         cluster.run(microseconds: 500_000)
         let lease = try cluster.grant(seconds: 2, on: 0)
-        // The grant was answered within 50 ms; step by step until the expiry is proposed.
+        // The grant completed within 50 ms. Advance in small steps until the expiry is proposed.
         cluster.run(microseconds: 1_900_000)
         let before = cluster.nodes[0].status!.lastIndex
         while cluster.nodes[0].status!.lastIndex == before { cluster.run(microseconds: 100) }
@@ -98,7 +100,7 @@ struct LeaseTests {
             TestCluster.integer(3, in: try #require(cluster.responses[renewal]).get()) == nil)
     }
 
-    @Test("many leases that end together need few entries")
+    @Test("many leases that expire together need few entries")
     func storm() throws {
         let cluster = try started(seed: 15)
         var leases: [Int64] = []
@@ -126,7 +128,7 @@ struct WatchTests {
         #expect(cluster.watchedKeys(1) == (10..<40).map { "k\($0)" })
     }
 
-    @Test("a watch from a past revision replays, then follows")
+    @Test("a watch from a past revision replays the history, then receives live events")
     func history() throws {
         let cluster = try TestCluster(size: 1, seed: 22)
         cluster.run(microseconds: 100_000)
@@ -141,7 +143,7 @@ struct WatchTests {
         #expect(cluster.watchedKeys(1) == (12..<20).map { "k\($0)" } + ["k99"])
     }
 
-    @Test("a paused stream gets nothing, and everything once it is resumed")
+    @Test("a paused stream receives no events, and all of them once it is resumed")
     func paused() throws {
         let cluster = try TestCluster(size: 1, seed: 23)
         cluster.run(microseconds: 100_000)
@@ -160,7 +162,7 @@ struct WatchTests {
 
 @Suite("Snapshots in a cluster")
 struct SnapshotTests {
-    @Test("a member away longer than the log reaches catches up while writes go on")
+    @Test("a member that lags beyond the compacted log catches up while writes continue")
     func catchUp() throws {
         let cluster = try TestCluster(size: 3, seed: 31)
         cluster.run(microseconds: 500_000)
@@ -181,7 +183,7 @@ struct SnapshotTests {
         #expect(cluster.nodes[away].status!.revision == 401)
     }
 
-    @Test("a restart continues from the newest snapshot and the log behind it")
+    @Test("a restart recovers from the newest snapshot and the log after it")
     func restart() throws {
         let cluster = try TestCluster(size: 1, seed: 32)
         cluster.run(microseconds: 100_000)
@@ -201,10 +203,10 @@ struct SnapshotTests {
         #expect(TestCluster.value(in: try #require(cluster.responses[get]).get()) == "v")
     }
 
-    @Test("a snapshot that is being streamed outlives its successors until it has arrived")
+    @Test("a snapshot that is being sent is kept until it arrives, despite newer snapshots")
     func streamedSnapshot() throws {
         var settings = TestCluster.fastSettings
-        // Too few for the member that was away, enough for what happens during the stream.
+        // Too few for the member that was down, but enough for the writes during the transfer.
         settings.retainedEntries = 400
         let cluster = try TestCluster(size: 3, seed: 33, settings: settings)
         cluster.run(microseconds: 500_000)
@@ -225,12 +227,12 @@ struct SnapshotTests {
             most = max(most, try snapshots(cluster, on: leader))
         }
         cluster.run(microseconds: 1_000_000)
-        // It arrived the first time.
+        // The first transfer succeeded.
         #expect(cluster.streamCount == 1)
         let status = cluster.nodes[away].status!
         #expect(status.stateHash == cluster.nodes[leader].status!.stateHash)
         #expect(status.revision == 901)
-        // One that was streamed, the newest, and one on its way out at most.
+        // At most three files existed: the one being sent, the newest, and one being removed.
         #expect((2...3).contains(most))
         #expect(try snapshots(cluster, on: leader) == 1)
     }
@@ -239,7 +241,7 @@ struct SnapshotTests {
         try cluster.nodes[position].disk.list().compactMap(SnapshotName.index).count
     }
 
-    @Test("a renewal that clears a checkpoint needs no second leadership round")
+    @Test("a renewal that clears a checkpoint needs no second read round")
     func renewalAfterCheckpoint() throws {
         var settings = TestCluster.fastSettings
         settings.leaseCheckpointMicroseconds = 2_000_000
@@ -258,7 +260,7 @@ struct SnapshotTests {
         #expect(cluster.succeeded(renewal))
     }
 
-    @Test("a checkpoint takes no part of a second away")
+    @Test("a checkpoint rounds the remaining TTL up")
     func checkpointRounding() {
         var clock = LeaseClock()
         clock.start(now: 0, checkpointEvery: 1_000_000)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Replica
 
-@Suite("Calls over links that come and go")
+@Suite("Requests over unreliable links")
 struct LinkTests {
     private func started(seed: UInt64) throws -> (TestCluster, leader: Int, follower: Int) {
         let cluster = try TestCluster(size: 3, seed: seed)
@@ -15,12 +15,12 @@ struct LinkTests {
         return (cluster, leader, (leader + 1) % 3)
     }
 
-    @Test("what came while the link to the leader was down goes when it is up, each write once")
+    @Test("requests wait while the link to the leader is down, and each write is then sent once")
     func reconnected() throws {
         let (cluster, leader, follower) = try started(seed: 61)
         let lease = try cluster.grant(seconds: 60, on: leader)
         let leaderID = MemberID(leader + 1)
-        // The leader is still heard: only what this member opened is down.
+        // Only the link from this member is down. The leader's messages still arrive.
         cluster.deliver(.peerDisconnected(leaderID), to: follower)
         cluster.cut.insert([follower, leader])
         let put = cluster.put("a", "1", on: follower)
@@ -39,36 +39,36 @@ struct LinkTests {
         #expect(cluster.nodes[leader].status!.revision == 2)
     }
 
-    @Test("a write that never left says so, one that may have left is never sent again")
+    @Test("an unsent write fails definitely, and a possibly sent write is not resent")
     func deadLink() throws {
         let (cluster, leader, follower) = try started(seed: 62)
         let leaderID = MemberID(leader + 1)
-        // 1. The link is dead, and nobody has noticed: what goes into it is lost.
+        // 1. The link fails unnoticed, so a forwarded write is lost.
         cluster.cut.insert([follower, leader])
         let lost = cluster.put("lost", "1", on: follower)
         cluster.run(microseconds: 50_000)
-        // 2. It is noticed.
+        // 2. The follower notices the failure.
         cluster.deliver(.peerDisconnected(leaderID), to: follower)
         let unsent = cluster.put("unsent", "1", timeout: 200_000, on: follower)
         cluster.run(microseconds: 300_000)
         guard case .failure(let failure)? = cluster.responses[unsent] else {
-            Issue.record("the unsent write wasn't answered")
+            Issue.record("the unsent write did not fail")
             return
         }
         #expect(failure.error == .noLeader)
-        // 3. And mended.
+        // 3. The link is restored.
         cluster.cut = []
         cluster.deliver(.peerConnected(leaderID), to: follower)
         cluster.run(microseconds: 6_000_000)
         guard case .failure(let unknown)? = cluster.responses[lost] else {
-            Issue.record("the lost write was answered with success, or not at all")
+            Issue.record("the lost write succeeded or got no response")
             return
         }
         #expect(unknown.error == .timeout || unknown.error == .timeoutDueToLeaderFailure)
         #expect(cluster.nodes[leader].status!.revision == 1)
     }
 
-    @Test("an answer to an earlier life's question about a read is none for this one")
+    @Test("a read index response to an earlier process is ignored")
     func earlierLife() throws {
         let (cluster, leader, follower) = try started(seed: 63)
         var asked: [UInt64] = []
@@ -80,7 +80,7 @@ struct LinkTests {
             else { return }
             asked.append(context)
         }
-        // 1. The question is on its way when the member dies.
+        // 1. The member crashes while its read index request is in flight.
         cluster.cut.insert([leader, follower])
         _ = cluster.get("a", on: follower)
         let earlier = try #require(asked.first)
@@ -90,7 +90,7 @@ struct LinkTests {
         cluster.run(microseconds: 300_000)
         let term = cluster.nodes[leader].status!.term
         try #require(cluster.nodes[leader].status!.isLeader)
-        // 2. In its next life it asks again; the answer to the first question comes instead.
+        // 2. After a restart, it sends another request, but receives the response to the first.
         asked.removeAll()
         cluster.cut.insert([leader, follower])
         let read = cluster.get("a", on: follower)
@@ -107,12 +107,12 @@ struct LinkTests {
         }
         answer(earlier)
         #expect(cluster.responses[read] == nil)
-        // The same answer under the right context would have been taken.
+        // The same response with the right context is accepted.
         answer(later)
         #expect(cluster.succeeded(read))
     }
 
-    @Test("what a member says of itself enters the log once, however often it says it")
+    @Test("a repeated announcement of the same attributes is not appended again")
     func announcements() throws {
         let (cluster, leader, follower) = try started(seed: 63)
         let status = try #require(cluster.nodes[leader].status)

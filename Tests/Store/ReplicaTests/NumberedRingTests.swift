@@ -4,7 +4,8 @@ import Testing
 @testable import Replica
 
 struct NumberedRingTests {
-    @Test("agrees with a dictionary through any order of calls", arguments: [1, UInt64.max - 50])
+    @Test(
+        "a ring behaves like a dictionary under random operations", arguments: [1, UInt64.max - 50])
     func model(first: UInt64) {
         var random = Seeded(seed: 3)
         var ring = NumberedRing<Int>(firstNumber: first)
@@ -17,7 +18,7 @@ struct NumberedRingTests {
                 model[number] = step
                 order.append(number)
             case 1:
-                // Ahead, far ahead or behind.
+                // Insert slightly ahead of, far ahead of, or before the next number.
                 let distance = [3, 200].randomElement(using: &random)!
                 let number =
                     ring.nextNumber
@@ -44,7 +45,7 @@ struct NumberedRingTests {
         #expect(ring[ring.nextNumber] == nil)
     }
 
-    @Test("an element that stays doesn't keep the places of those that come and go")
+    @Test("a long-lived element does not retain the slots of removed elements")
     func straggler() {
         var ring = NumberedRing<Int>(firstNumber: 1)
         let stays = ring.append(-1)

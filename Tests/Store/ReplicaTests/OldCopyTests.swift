@@ -6,8 +6,8 @@ import Testing
 
 @testable import Replica
 
-/// Directories that come back as they once were, from a backup or with a virtual machine.
-@Suite("Older copies of a data directory")
+/// Data directories that are rolled back, by a backup or a virtual machine snapshot.
+@Suite("Stale data directories")
 struct OldCopyTests {
     private func cluster() throws -> TestCluster {
         let cluster = try TestCluster(size: 3, seed: 21)
@@ -22,7 +22,7 @@ struct OldCopyTests {
         }
     }
 
-    /// The frames that a member has sent to anybody.
+    /// Returns the number of frames that a member has sent.
     private func frames(of position: Int, _ cluster: TestCluster) -> Int {
         cluster.frameCounts.reduce(0) { $0 + ($1.key[0] == position ? $1.value : 0) }
     }
@@ -31,7 +31,7 @@ struct OldCopyTests {
         if case .outdatedDirectory = failure { true } else { false }
     }
 
-    @Test("a copy from before the last start is refused before it says anything")
+    @Test("a member with a copy from before its last start stops before sending anything")
     func earlierStart() throws {
         let cluster = try cluster()
         put(10, to: cluster)
@@ -48,12 +48,12 @@ struct OldCopyTests {
         #expect(frames(of: 0, cluster) == sent)
     }
 
-    @Test("a copy of the running process is refused by what the disk held since")
+    @Test("a copy from the same process is detected by the index that the member held since")
     func sameStart() throws {
         let cluster = try cluster()
         put(10, to: cluster)
         let copy = cluster.nodes[0].disk
-        // Longer than between two reports.
+        // Write for longer than the interval between two reports.
         put(600, to: cluster)
         cluster.crash(0)
         cluster.nodes[0].disk = copy
@@ -61,7 +61,7 @@ struct OldCopyTests {
         #expect(isOutdated(cluster.nodes[0].stopped))
     }
 
-    @Test("a copy is silent until all who may know better were heard")
+    @Test("a restarted member stays out of consensus until all peers have checked its directory")
     func silence() throws {
         let cluster = try cluster()
         put(10, to: cluster)
@@ -71,18 +71,18 @@ struct OldCopyTests {
         cluster.crash(0)
         cluster.nodes[0].disk = copy
         let sent = frames(of: 0, cluster)
-        // This one was away, and knows no better.
+        // This member was down, so it cannot detect the stale copy.
         try cluster.start(1)
         try cluster.start(0, reaching: [1])
         cluster.run(microseconds: 200_000)
         #expect(cluster.nodes[0].stopped == nil)
-        // Its zone and priority, which promise nothing.
+        // The only frame is its zone and priority, which do not depend on the directory.
         #expect(frames(of: 0, cluster) == sent + 1)
         cluster.connect(0, 2)
         #expect(isOutdated(cluster.nodes[0].stopped))
     }
 
-    @Test("a silent copy takes no snapshot, which would hide the entries that it lacks")
+    @Test("a member installs no snapshot before its directory is checked")
     func snapshotDuringSilence() throws {
         let cluster = try cluster()
         put(10, to: cluster)
@@ -104,7 +104,7 @@ struct OldCopyTests {
         #expect(isOutdated(cluster.nodes[victim].stopped))
     }
 
-    @Test("a member that starts again doesn't wait for ever for one that is out of reach")
+    @Test("a restarted member does not wait forever for an unreachable peer")
     func unreachable() throws {
         let cluster = try cluster()
         for position in 0..<3 { cluster.crash(position) }
@@ -114,7 +114,7 @@ struct OldCopyTests {
         #expect(cluster.nodes.prefix(2).contains { $0.running?.replica.isLeader ?? false })
     }
 
-    @Test("the newest directory is welcome, however often its process starts")
+    @Test("a current directory is accepted after any number of restarts")
     func newest() throws {
         let cluster = try cluster()
         for _ in 0..<5 {
@@ -128,7 +128,7 @@ struct OldCopyTests {
         }
     }
 
-    @Test("a cluster at rest writes nothing")
+    @Test("an idle cluster writes no entries")
     func rest() throws {
         let cluster = try cluster()
         put(10, to: cluster)

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("A change of the voters")
 struct QuorumChangeTests {
-    @Test("is refused if a needed voter fell silent just before", arguments: [0, 1])
+    @Test("a removal is rejected if a needed voter has just become unreachable", arguments: [0, 1])
     func silentVoter(offset: Int) throws {
         let cluster = try TestCluster(size: 3, seed: 5)
         cluster.run(microseconds: 3_000_000)

@@ -14,7 +14,7 @@ struct RestartTests {
         return try node.disk.read(file, offset: 0, byteCount: size)
     }
 
-    @Test("keeps older snapshots until what it read back is on disk")
+    @Test("a restarted member keeps older snapshots until its recovered log is durable")
     func olderSnapshots() throws {
         let cluster = try TestCluster(size: 1, seed: 5)
         let node = cluster.nodes[0]
@@ -32,7 +32,7 @@ struct RestartTests {
         let (name, bytes) = try #require(older)
         #expect(try snapshots(node).count == 1)
         #expect(try snapshots(node) != [name])
-        // The process is killed before it has removed the one before.
+        // Simulate a process that was killed before it removed the previous snapshot.
         node.running = nil
         try node.disk.write(name, offset: 0, bytes: bytes)
         try node.disk.syncDirectory()
@@ -43,7 +43,7 @@ struct RestartTests {
         #expect(node.isRunning)
     }
 
-    @Test("finds the snapshot that a leader sent while a file of its name was about to go")
+    @Test("a member recovers after receiving a snapshot whose file name was being removed")
     func snapshotOfADoomedName() throws {
         let cluster = try TestCluster(size: 3, seed: 6)
         cluster.run(microseconds: 1_000_000)
@@ -62,7 +62,7 @@ struct RestartTests {
         try to.disk.sync(name)
         try to.disk.syncDirectory()
         let term = try #require(from.status?.term)
-        // The first one comes in a term that is over: its file is to be removed.
+        // The first snapshot arrives with a stale term, so its file is removed.
         for sent in [term - 1, term] {
             let loaded = try LoadedSnapshot.load(
                 name, from: &to.disk, clusterID: to.identity.clusterID,
@@ -80,7 +80,7 @@ struct RestartTests {
     }
 
     @Test(
-        "reads back what its newest snapshot covers only as far as followers may need it",
+        "recovery reads only the retained entries before the newest snapshot",
         arguments: [(bytes: 1 << 20, entries: UInt64(20)), (bytes: 700, entries: UInt64(4))])
     func retained(bytes: Int, entries: UInt64) throws {
         var settings = TestCluster.fastSettings

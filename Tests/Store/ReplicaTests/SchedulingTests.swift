@@ -96,7 +96,7 @@ struct SchedulingTests {
         #expect(cluster.nodes[leader].status?.queuedRequests == 0)
     }
 
-    @Test("while memory is full, small reads and writes go on, and large reads and catch-up wait")
+    @Test("a full memory budget delays large reads and catch-up, but not small reads or writes")
     func memoryFull() throws {
         let (cluster, leader) = try started()
         cluster.deliver(.memoryFull(true), to: leader)
@@ -201,7 +201,7 @@ struct SchedulingTests {
         #expect(cluster.watchedKeys(1) == ["lock"])
     }
 
-    @Test("a stream that holds too many denied watches is refused, and a modest one is not")
+    @Test("a stream that holds too many denied watches is rejected, and a small one is not")
     func heldWatches() {
         var held = HeldWatchRequests()
         let large = [UInt8](repeating: 0, count: 6_000)

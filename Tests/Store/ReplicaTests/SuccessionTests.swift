@@ -38,7 +38,7 @@ struct SuccessionTests {
         }
     }
 
-    @Test("the write is offered again, and its late first offer changes nothing")
+    @Test("the write is retried, and its late first attempt changes nothing")
     func lateForward() throws {
         let transfer = try Transfer(seed: 71)
         let cluster = transfer.cluster
@@ -62,7 +62,7 @@ struct SuccessionTests {
         #expect(!cluster.nodes[transfer.former].status!.isDrainingForwards)
     }
 
-    @Test("a late refusal without a term, as the first release sends, does not repeat the write")
+    @Test("a late rejection without a term, as the first release sends, does not repeat the write")
     func refusalWithoutTerm() throws {
         let cluster = try TestCluster(size: 3, seed: 73)
         cluster.run(microseconds: 500_000)
@@ -74,7 +74,7 @@ struct SuccessionTests {
                 let envelope = try? Envelope(decoding: entries.first ?? []), envelope.kind == .put
             else { return }
             sequences.append(envelope.origin.sequence)
-            // The follower does not see its second offer commit.
+            // The follower does not see its second attempt commit.
             if to == target { cluster.cut.insert([target, follower]) }
         }
         cluster.cut.insert([follower, former])

@@ -7,7 +7,7 @@ import TestSupport
 
 /// A cluster of production replicas on simulated disks and links, in one thread and virtual time.
 final class TestCluster {
-    /// A noncopyable value can't be reached through an optional; a reference can.
+    /// A class, because a noncopyable replica cannot be accessed through an optional.
     final class Running {
         var replica: Replica
 
@@ -20,19 +20,19 @@ final class TestCluster {
         var running: Running?
         var boot: UInt64 = 0
         var stopped: ReplicaFailure?
-        /// Whether its process has ended, and the others have yet to notice.
+        /// Whether the process has ended and its peers have not noticed yet.
         var isMissed = false
         var leader: MemberID?
-        /// What the member said of a full disk, nil for room; in order.
+        /// The member's disk space reports, in order. Nil means that it has space again.
         var shortages: [DiskError?] = []
         var valueChecks: ValueChecks?
-        /// The newest rules that its program follows.
+        /// The highest cluster version that the member's release supports.
         var rulesVersion = ClusterRules.newestVersion
         var quotaBytes: UInt64?
         var placement = MemberPlacement()
-        /// When it began transfers to a preferred member.
+        /// The times at which the member started transfers to a preferred member.
         var preferredTransfers: [Microseconds] = []
-        /// Peers that it found too old.
+        /// The peers that the member reported as too old.
         var tooOld: [MemberID] = []
 
         init(identity: DirectoryIdentity) { self.identity = identity }
@@ -56,34 +56,35 @@ final class TestCluster {
     var settings: ReplicaSettings
     /// Probability, in percent, that a frame is lost.
     var lossPercent = 0
-    /// Pairs that can't talk, by position.
+    /// The cut links, as the positions of sender and receiver.
     var cut: Set<[Int]> = []
     private var queue: [(time: Microseconds, order: Int, happening: Happening)] = []
     private var order = 0
     var diskFreeAt: [Microseconds]
     private(set) var responses: [RequestID: Result<[UInt8], RequestFailure>] = [:]
-    /// Those that leaders made by themselves.
+    /// The automatic compactions that members have requested.
     private(set) var compactions: [Compaction] = []
     private(set) var watchErrors: [WatchStreamID: EtcdError] = [:]
     private(set) var watchMessages: [WatchStreamID: [[UInt8]]] = [:]
     private var nextRequest: RequestID = 1
-    /// Who calls.
+    /// The user who sends further requests.
     var principal: Principal?
-    /// The connection that further calls come from.
+    /// The connection that sends further requests.
     var client: ClientID = 0
     var effectCount = 0
-    /// Frames sent so far, by the positions of sender and receiver, lost ones too.
+    /// The number of frames sent so far, including lost ones, by the positions of sender and
+    /// receiver.
     private(set) var frameCounts: [[Int]: Int] = [:]
-    /// Sees every frame that is sent: sender, receiver, bytes.
+    /// Called with the sender, receiver and bytes of every sent frame.
     var tap: ((Int, Int, [UInt8]) -> Void)?
-    /// How long a snapshot is on its way.
+    /// The duration of a snapshot transfer.
     var streamMicroseconds: Microseconds = 5_000
     /// How long a job for another thread takes.
     var jobMicroseconds: Microseconds = 3_000
     private(set) var streamCount = 0
-    /// Ranges that were too large to be answered at once.
+    /// The number of ranges that were too large to read directly.
     private(set) var largeRangeCount = 0
-    /// When each call was answered.
+    /// The time of each request's response.
     private(set) var answeredAt: [RequestID: Microseconds] = [:]
 
     init(
@@ -110,7 +111,7 @@ final class TestCluster {
         for position in 0..<size { try start(position) }
     }
 
-    /// Small segments and snapshots, so that every path is taken.
+    /// Settings with small segments and frequent snapshots, so that every code path runs.
     static var fastSettings: ReplicaSettings {
         var settings = ReplicaSettings()
         settings.log.segmentByteCount = 64 << 10
@@ -123,7 +124,7 @@ final class TestCluster {
 
     // MARK: - Members
 
-    /// - Parameter peers: those that it reaches at once; nil for all.
+    /// - Parameter peers: The peers to connect to immediately, or nil for all.
     func start(_ position: Int, reaching peers: [Int]? = nil) throws {
         noteGone(position)
         let node = nodes[position]
@@ -148,7 +149,7 @@ final class TestCluster {
         }
     }
 
-    /// Connects a member that has just started with another one, which may not run.
+    /// Connects a member that has just started to a peer, which may be down.
     func connect(_ position: Int, _ peer: Int) {
         let ids = [position, peer].map { nodes[$0].identity.memberID }
         guard nodes[peer].running != nil else {
@@ -163,7 +164,7 @@ final class TestCluster {
         deliver(.peerConnected(ids[0]), to: peer)
     }
 
-    /// What a peer has on record of a member's directory comes first.
+    /// Delivers a peer's record of a member's directory, as the first message on a connection.
     private func introduce(_ peer: Int, to position: Int) {
         let id = nodes[position].identity.memberID
         guard let record = nodes[peer].running?.replica.directoryRecord(of: id) else { return }
@@ -178,17 +179,17 @@ final class TestCluster {
         return settings
     }
 
-    /// SIGKILL and loss of power in one.
+    /// Kills a member and cuts its power.
     func crash(_ position: Int) {
         let node = nodes[position]
         node.running = nil
         node.disk.crash(random: &random)
-        // What it has sent is read before its connections end.
+        // Its frames in flight arrive before its connections close.
         node.isMissed = true
         schedule(.gone(node: position), at: now + Self.longestDelayMicroseconds + 1)
     }
 
-    /// The others notice that a process has ended, if they haven't yet.
+    /// Notifies the peers that a process has ended, unless they already know.
     private func noteGone(_ position: Int) {
         guard nodes[position].isMissed else { return }
         nodes[position].isMissed = false
@@ -224,7 +225,7 @@ final class TestCluster {
         case .sendPeer(let to, let frame): send(frame, from: position, to: Int(to) - 1)
         case .peerFault(_, let fault): fatalError("a peer fault: \(fault)")
         case .disk(let operation):
-            // The operations of a member take their turn.
+            // A member's disk operations run one at a time.
             let start = max(now, diskFreeAt[position])
             diskFreeAt[position] = start + .random(in: 50...800, using: &random)
             schedule(.disk(node: position, boot: node.boot, operation), at: diskFreeAt[position])
@@ -294,7 +295,7 @@ final class TestCluster {
 
     // MARK: - Time
 
-    /// Runs for a while.
+    /// Processes events and timers for the given simulated time.
     func run(microseconds: Microseconds) {
         let end = now + microseconds
         while true {
@@ -356,7 +357,7 @@ final class TestCluster {
                     .snapshotReceived(
                         loaded, from: nodes[from].identity.memberID, term: term), to: to)
             } catch {
-                fatalError("a snapshot could not be taken over: \(error)")
+                fatalError("cannot store a received snapshot: \(error)")
             }
         }
         deliver(
@@ -398,7 +399,7 @@ final class TestCluster {
         return call(.range, body, timeout: timeout, on: position)
     }
 
-    /// Grants a lease and returns its id, once that is done.
+    /// Grants a lease, waits for the response, and returns the lease ID.
     func grant(seconds: Int64, on position: Int) throws -> Int64 {
         var grant = LeaseGrantRequest()
         grant.ttl = seconds
@@ -419,7 +420,7 @@ final class TestCluster {
         return call(kind, body, timeout: timeout, on: position)
     }
 
-    /// A number among a message's fields.
+    /// Returns an integer field of a protobuf message.
     static func integer(_ field: UInt32, in message: [UInt8]) -> Int64? {
         var reader = WireReader(message[...])
         while let tag = try? reader.nextTag() {
@@ -444,7 +445,7 @@ final class TestCluster {
         deliver(.watch(stream, body, principal), to: position)
     }
 
-    /// The keys of all events a stream got, in order.
+    /// Returns the keys of all events that a stream has received, in order.
     func watchedKeys(_ stream: WatchStreamID) -> [String] {
         (watchMessages[stream] ?? []).flatMap { message -> [String] in
             var keys: [String] = []

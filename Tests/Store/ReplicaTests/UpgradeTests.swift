@@ -26,7 +26,7 @@ struct UpgradeTests {
         cluster.run(microseconds: 3_000_000)
     }
 
-    @Test("the rules change when the last member is able to follow, and not before")
+    @Test("the cluster version rises only when the last member is upgraded")
     func lastMember() throws {
         let cluster = try cluster(seed: 3) { $0.rulesVersion = 1 }
         for position in 0..<3 {
@@ -70,7 +70,7 @@ struct UpgradeTests {
         #expect(try failure(storing: "env") == nil)
     }
 
-    @Test("they don't change while a member is away: nobody knows with what it will come back")
+    @Test("the cluster version does not rise while a member is down")
     func absentMember() throws {
         let cluster = try cluster(seed: 4) { $0.rulesVersion = 1 }
         cluster.crash(2)
@@ -80,7 +80,7 @@ struct UpgradeTests {
         #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == ClusterRules.newestVersion })
     }
 
-    @Test("a member that goes back after that is told to others as too old, and does no harm")
+    @Test("a member downgraded below the cluster version is reported as too old and does no harm")
     func tooLate() throws {
         let cluster = try cluster(seed: 5) { _ in }
         #expect(cluster.nodes[0].status?.rulesVersion == ClusterRules.newestVersion)
@@ -96,7 +96,7 @@ struct UpgradeTests {
         #expect(TestCluster.value(in: try #require(try cluster.responses[read]?.get())) == "v")
     }
 
-    @Test("the smallest quota counts, but never stops writes that others have room for")
+    @Test("the smallest quota applies, but never falls below 125% of the bytes in use")
     func quota() throws {
         let cluster = try cluster(seed: 6) { $0.quotaBytes = 10_000 }
         #expect(cluster.nodes[0].status?.quotaBytes == 10_000)
@@ -114,13 +114,13 @@ struct UpgradeTests {
         for node in cluster.nodes { #expect(node.status?.quotaBytes == 10_000) }
     }
 
-    @Test("an entry has the leader's time, whoever made it, and time doesn't go back with a leader")
+    @Test("entries get the leader's timestamp, which does not decrease after a leader change")
     func time() throws {
         let cluster = try cluster(seed: 7) { _ in }
         let leader = try #require(cluster.leaderPosition)
         let follower = (leader + 1) % 3
         let start: Microseconds = 1_700_000_000_000_000
-        // Others' clocks are 5 s behind the leader's.
+        // The followers' clocks are 5 s behind the leader's.
         for position in 0..<3 {
             let ahead: Microseconds = position == leader ? 5_000_000 : 0
             cluster.deliver(.wallClock(start + ahead), to: position)
@@ -133,11 +133,11 @@ struct UpgradeTests {
         cluster.run(microseconds: 3_000_000)
         _ = cluster.put("k", "w", on: follower)
         cluster.run(microseconds: 100_000)
-        // 3 s later by its own clock, which is still behind.
+        // The new leader's clock has advanced by 3 s, but is still behind.
         #expect(cluster.nodes[follower].running!.replica.node.store.appliedTime == first)
     }
 
-    @Test("a time that is far ahead was a mistake, and isn't gone on from")
+    @Test("a timestamp that is far in the future is ignored as a clock error")
     func wrongClock() {
         var clock = EntryClock()
         clock.last = 100_000
@@ -148,7 +148,7 @@ struct UpgradeTests {
     }
 
     @Test(
-        "a write is told at once that the leader's disk is full, if that was the leader it was given to"
+        "a forwarded write fails immediately if the leader of its term reports a full disk"
     )
     func fullLeader() throws {
         let cluster = try cluster(2, seed: 8) { _ in }
@@ -174,7 +174,7 @@ struct UpgradeTests {
         #expect(cluster.responses[put] == nil)
         refuse(in: term)
         guard case .failure(let failure)? = cluster.responses[put] else {
-            Issue.record("the write isn't answered")
+            Issue.record("the write did not fail")
             return
         }
         #expect(failure.error == .noSpace)

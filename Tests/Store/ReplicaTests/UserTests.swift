@@ -22,7 +22,8 @@ extension TestCluster {
         _ = try responses[call]?.get()
     }
 
-    /// Turns users on: root, and alice, who may read and write what begins with an a.
+    /// Enables authentication with the users root and alice. Alice may read and write the keys with
+    /// the prefix `a`.
     func enableUsers() throws {
         let (alice, root) = ([UInt8]("alice".utf8), AuthState.root)
         let permission = Permission(
@@ -50,7 +51,7 @@ struct UserTests {
         _ = cluster.put("a", "1", on: 0)
         _ = cluster.put("x", "2", on: 0)
         try cluster.enableUsers()
-        // A follower learns of it with the next heartbeat.
+        // Followers learn of the commit with the next heartbeat.
         cluster.run(microseconds: 200_000)
         let leader = try #require(cluster.leaderPosition)
         return (cluster, leader, (leader + 1) % 3)
@@ -112,7 +113,7 @@ struct UserTests {
         #expect(writes.map(cluster.error) == [nil, .permissionDenied])
     }
 
-    @Test("every member answers each by their rights, and nobody who is nobody")
+    @Test("every member enforces each user's permissions and rejects unauthenticated clients")
     func reads() throws {
         let (cluster, leader, follower) = try cluster(seed: 21)
         for position in [leader, follower] {
@@ -138,7 +139,7 @@ struct UserTests {
         }
     }
 
-    @Test("who is nobody can't fill the log")
+    @Test("an anonymous client cannot append to the log")
     func anonymous() throws {
         let (cluster, leader, follower) = try cluster(seed: 22)
         let last = cluster.nodes[leader].status?.lastIndex
@@ -150,7 +151,7 @@ struct UserTests {
         #expect(cluster.nodes[leader].status?.lastIndex == last)
     }
 
-    @Test("a watch ends with the right to it, and one without a right never begins")
+    @Test("a watch is rejected without read permission, and cancelled when it is revoked")
     func watches() throws {
         let (cluster, _, follower) = try cluster(seed: 23)
         cluster.principal = TestCluster.root
@@ -177,11 +178,11 @@ struct UserTests {
         #expect(cluster.watchedKeys(1) == ["a", "a"])
     }
 
-    @Test("watches of a stream are answered in the order in which they were asked for")
+    @Test("the watches of a stream get their responses in request order")
     func watchOrder() throws {
         let (cluster, _, follower) = try cluster(seed: 28)
         cluster.principal = TestCluster.alice
-        // The first and the third have to wait for the others' word, and the second doesn't.
+        // The first and third are denied locally and need a read round. The others do not.
         for key in ["x", "a", "y", "a"] { cluster.watch(key, to: [], stream: 9, on: follower) }
         cluster.run(microseconds: 200_000)
         let answers = try #require(cluster.watchMessages[9]).map {
@@ -190,10 +191,10 @@ struct UserTests {
         #expect(answers == [true, false, true, false])
     }
 
-    @Test("what a member that is behind would deny, it asks the others about")
+    @Test("a lagging member checks a denial again after a read round")
     func behind() throws {
         let (cluster, leader, follower) = try cluster(seed: 24)
-        // The follower hears nothing of what its user is granted.
+        // The follower does not receive the new permission.
         cluster.cut.insert([leader, follower])
         let permission = Permission(.read, key: [UInt8(ascii: "x")])
         try cluster.run(.grantPermission(permission, role: TestCluster.alice.name), on: leader)
@@ -211,7 +212,7 @@ struct UserTests {
         #expect(TestCluster.value(in: try #require(try cluster.responses[read]?.get())) == "2")
     }
 
-    @Test("leases are renewed and looked at by those who may, on whatever member")
+    @Test("every member enforces the permissions for lease requests")
     func leases() throws {
         let (cluster, leader, follower) = try cluster(seed: 25)
         cluster.principal = TestCluster.root
@@ -237,7 +238,7 @@ struct UserTests {
         }
     }
 
-    @Test("members, hashes and who leads are root's business")
+    @Test("only root may change members, request hashes or move the leader")
     func maintenance() throws {
         let (cluster, leader, _) = try cluster(seed: 26)
         for (principal, error) in [
@@ -260,13 +261,14 @@ struct UserTests {
         #expect(cluster.leaderPosition == leader)
     }
 
-    @Test("users are refused until the last member knows them")
+    @Test("auth changes are rejected until every member supports cluster version 3")
     func olderMember() throws {
         let cluster = try TestCluster(size: 3, seed: 27) {
             $0.rulesVersion = $0.identity.memberID == 2 ? 2 : 3
         }
         cluster.run(microseconds: 3_000_000)
-        // A new cluster may need a moment, so it isn't refused at once.
+        // The request first waits for the cluster version, which a new cluster raises shortly after
+        // startup.
         #expect(throws: RequestFailure.self) {
             try cluster.run(.addRole([1]), microseconds: 2_100_000)
         }

@@ -5,12 +5,12 @@ import Testing
 
 @testable import Replica
 
-@Suite("What waits in a replica")
+@Suite("Pending requests and deadlines")
 struct WaitingTests {
-    @Test("calls come, go and expire as in a simple model", arguments: 0..<20)
+    @Test("requests are added, removed and expired as in a simple model", arguments: 0..<20)
     func model(seed: UInt64) {
         var random = Seeded(seed: seed)
-        // Numbers wrap around on the way.
+        // The numbers wrap around during the test.
         let first = UInt64.max - 500
         var calls = WaitingCalls<Int>(firstNumber: first)
         var model: [(number: UInt64, call: Int, deadline: Microseconds)] = []
@@ -20,7 +20,7 @@ struct WaitingTests {
             now += .random(in: 0...3, using: &random)
             switch Int.random(in: 0..<10, using: &random) {
             case 0..<5:
-                // Those of one turn share theirs.
+                // The requests of one turn share a deadline.
                 let deadline =
                     Bool.random(using: &random)
                     ? now / 32 * 32 + 100 : now + .random(in: 0...200, using: &random)
@@ -50,7 +50,7 @@ struct WaitingTests {
         }
     }
 
-    @Test("calls that were answered long before their deadline leave nothing behind")
+    @Test("requests that complete long before their deadline leave no heap entries")
     func answered() {
         var calls = WaitingCalls<Int>(firstNumber: 1)
         for call in 0..<100_000 {
@@ -74,7 +74,7 @@ struct WaitingTests {
         #expect(keys == Array(stride(from: 0, to: 1_000, by: 3)))
     }
 
-    @Test("renewals and ended leases leave nothing behind in the leases' clock")
+    @Test("renewals and removed leases leave no entries in the lease clock's heap")
     func leaseClock() {
         var clock = LeaseClock()
         clock.start(now: 0, checkpointEvery: 1 << 50)
@@ -88,7 +88,7 @@ struct WaitingTests {
             clock.remove(lease)
         }
         #expect(clock.queue.count < 200)
-        // Its last renewal counts, and only that.
+        // Only the last renewal determines the deadline.
         let early = clock.takeDue(now: 60_009_999, limit: 10)
         #expect(early == [])
         let due = clock.takeDue(now: 60_010_000, limit: 10)
@@ -97,7 +97,7 @@ struct WaitingTests {
         #expect(late == .isExpiring)
     }
 
-    @Test("leases that end together expire one entry after the other")
+    @Test("leases that are due together expire one entry at a time")
     func oneExpiryAtATime() {
         var clock = LeaseClock()
         clock.start(now: 0, checkpointEvery: 1 << 50)
@@ -107,7 +107,7 @@ struct WaitingTests {
         let first = clock.takeDue(now: 100, limit: 2)
         let whileUnderWay = clock.takeDue(now: 100, limit: 2)
         #expect(first.count == 2 && whileUnderWay == [])
-        #expect(clock.nextDeadline > 100, "nothing to do until the outcome is there")
+        #expect(clock.nextDeadline > 100, "no lease is due while an expiry is in flight")
         clock.remove(first[0])
         clock.putBack(first[1])
         #expect(clock.nextDeadline == 100)
@@ -125,7 +125,7 @@ struct WaitingTests {
         return requests
     }
 
-    @Test("a refused question is asked again ever more rarely, and at once of another leader")
+    @Test("a rejected read index request backs off, and is retried at once with a new leader")
     func refusals() {
         var reads = PendingReads(firstContext: 100)
         reads.add(1, .barrier, deadline: deadline(60_000_000))
@@ -136,7 +136,7 @@ struct WaitingTests {
             reads.fail(context: context, now: now)
             let next = reads.nextDeadline!
             pauses.append(next - now)
-            // Nothing is asked before its time.
+            // No retry happens before the backoff ends.
             reads.askAgain(now: next - 1)
             let early = reads.issue(now: next - 1)
             #expect(early == nil)
@@ -157,7 +157,7 @@ struct WaitingTests {
         #expect(reads.count == 0)
     }
 
-    @Test("the answer to a question or to any of its retries serves the read", arguments: 0..<3)
+    @Test("the response to a read index request or to any retry serves the read", arguments: 0..<3)
     func retries(answered: Int) {
         var reads = PendingReads(firstContext: 100)
         reads.add(1, .barrier, deadline: deadline(60_000_000))
@@ -172,7 +172,7 @@ struct WaitingTests {
         #expect(served == [1])
     }
 
-    @Test("a refusal of one question leaves the others alone")
+    @Test("the rejection of one read index request does not affect the others")
     func otherQuestions() {
         var reads = PendingReads(firstContext: 100)
         reads.add(1, .barrier, deadline: deadline(60_000_000))
@@ -188,7 +188,7 @@ struct WaitingTests {
         #expect(served == [2, 1])
     }
 
-    @Test("reads that are given up while nobody can be asked leave nothing behind")
+    @Test("reads that are cancelled while there is no leader do not accumulate")
     func cancelled() {
         var reads = PendingReads(firstContext: 100)
         reads.add(1, .barrier, deadline: deadline(1 << 40))

@@ -1,15 +1,17 @@
 import KVCore
 import RaftCore
 
-/// The cluster version and the quota (`ClusterRules`), which the leader derives from the members' profiles.
+/// The cluster version and the quota (`ClusterRules`), which the leader derives from the members'
+/// profiles.
 ///
 /// Invariant: the version only rises, and only to one that every member supports.
 struct ClusterVersionManager {
-    /// The entry with the rules that this member proposed last, and their version.
+    /// The index and version of the last cluster version entry that this leader proposed.
     private var rulesProposed: (index: LogIndex, version: UInt32) = (0, 0)
     /// Requests that wait for a newer cluster version.
     var earlyCalls: EarlyCalls = EarlyCalls()
-    /// Until when the first writes of a new cluster wait for its version; nil before the first.
+    /// The time until which a new cluster's first writes wait for its version. Nil before the first
+    /// write.
     private var firstWritesDeadline: Microseconds?
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
@@ -17,7 +19,7 @@ struct ClusterVersionManager {
             ? earlyCalls.nextDeadline(under: node.store.rules.version, now: node.now) : .max
     }
 
-    /// Lets a call wait until all members know what it needs.
+    /// Holds a request until the cluster version reaches `version`, or fails it after a short wait.
     mutating func hold(
         _ request: ClientRequest, untilVersion version: UInt32, otherwise detail: String,
         _ node: borrowing NodeState
@@ -29,9 +31,11 @@ struct ClusterVersionManager {
             during: node.now...max(patience, node.now))
     }
 
-    /// A new cluster starts at the first version and raises it a moment after it begins to serve. A
-    /// write in between would lose its author and reason, and be missing from the change history. So
-    /// it waits, unless a member is known to be too old. Returns true if the write waits.
+    /// Holds the first writes of a new cluster, and returns whether it holds this one.
+    ///
+    /// A new cluster starts at version 1 and raises it shortly after it starts serving. A write in
+    /// between would lose its author and reason, and be missing from the change history. The write
+    /// does not wait if a member is known to be too old.
     mutating func holdsFirstWrite(_ request: ClientRequest, _ node: borrowing NodeState) -> Bool {
         let version = ClusterRules.versionWithMemory
         guard node.store.rules.version == ClusterRules.firstVersion,
@@ -41,15 +45,15 @@ struct ClusterVersionManager {
         let end = firstWritesDeadline ?? node.now + EarlyCalls.patienceMicroseconds
         firstWritesDeadline = end
         guard node.now < end else { return false }
-        // Half of the request's time is left for the write itself.
+        // Leave half of the request's time for the write itself.
         let deadline = min(end, (node.now + node.deadline(of: request).time) / 2)
         earlyCalls.add(request, for: version, otherwise: nil, during: node.now...deadline)
         return true
     }
 
-    /// Proposes other rules when there is reason to.
+    /// Proposes a new cluster version or quota if the members' profiles call for one.
     mutating func review(_ node: inout NodeState) {
-        // What an earlier leader proposed is applied by then, and so is what this one did.
+        // Wait until the proposals of earlier leaders and this leader's last one are applied.
         guard node.core.isLeader, node.store.appliedTerm == node.core.term,
             node.store.appliedIndex >= rulesProposed.index
         else { return }
@@ -63,8 +67,8 @@ struct ClusterVersionManager {
         }
     }
 
-    /// The newest version that all members are able to follow. One that isn't connected may be of any
-    /// program, so the version doesn't rise without it.
+    /// Returns the newest version that all members support. A disconnected member may run any
+    /// release, so it keeps the version from rising.
     private func commonVersion(_ node: borrowing NodeState) -> UInt32 {
         let present = node.store.rules.version
         guard present < node.settings.supportedVersion else { return present }
@@ -76,11 +80,11 @@ struct ClusterVersionManager {
         return max(common, present)
     }
 
-    /// The smallest quota that a voter was started with, for it takes part in every decision and must
-    /// hold what the others do. While one hasn't said its own, all stays as it is.
+    /// Returns the smallest configured quota among the voters, because each voter must hold all
+    /// data. The quota stays unchanged until every voter has reported its own.
     ///
-    /// A voter with a small one, started without the flag, say, can't stop the writes of the others:
-    /// the quota falls no lower than to what is in use and a quarter more.
+    /// A voter with a small quota, such as one started without the flag, cannot block writes: the
+    /// quota never falls below 125% of the bytes in use.
     private func commonQuota(_ node: borrowing NodeState) -> UInt64 {
         let present = node.store.rules.quotaBytes
         var smallest = node.settings.store.quotaBytes
@@ -91,11 +95,12 @@ struct ClusterVersionManager {
         guard smallest < present else { return smallest }
         let used = node.store.logicalBytes
         let lowest = max(smallest, min(present, used + used / 4))
-        // Not at every deletion.
+        // Lower the quota in steps of at least 10%, rather than after every deletion.
         return lowest == smallest || lowest < present / 10 * 9 ? lowest : present
     }
 
-    /// Whether a peer can follow what the log holds. To one that can't nothing is sent.
+    /// Whether a peer supports the cluster version in the log. Nothing is sent to a peer that does
+    /// not.
     func canFollow(_ peer: MemberID, _ node: borrowing NodeState) -> Bool {
         let version = max(
             node.store.rules.version,
@@ -103,7 +108,8 @@ struct ClusterVersionManager {
         return node.peerProfiles[peer].map { $0.abilities.rulesVersion >= version } ?? true
     }
 
-    /// A new leader goes on from the last time in its log, and from rules that aren't applied yet.
+    /// Initializes a new leader from the last timestamp and any unapplied cluster version in its
+    /// log.
     mutating func becameLeader(_ node: inout NodeState) {
         node.entryClock.last = node.store.appliedTime
         rulesProposed = (0, 0)

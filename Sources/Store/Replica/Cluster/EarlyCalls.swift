@@ -1,12 +1,13 @@
 import RaftCore
 
-/// Calls that need newer rules than the members have agreed on. A new cluster does that a moment after it begins to
-/// serve, so they wait for it a little before they are refused.
+/// Requests that need a higher cluster version. They wait briefly before they are rejected, because
+/// a new cluster raises its version just after startup.
 struct EarlyCalls {
     private struct Item {
         let request: ClientRequest
         let version: UInt32
-        /// Nil if the call goes ahead under the older version.
+        /// The failure at the deadline, or nil if the request then proceeds under the older
+        /// version.
         let refusal: RequestFailure?
         let since: Microseconds
         let deadline: Microseconds
@@ -18,7 +19,7 @@ struct EarlyCalls {
 
     var count: Int { items.count }
 
-    /// When there is something to be done under these rules.
+    /// Returns when the next request is due under this cluster version.
     func nextDeadline(under version: UInt32, now: Microseconds) -> Microseconds {
         items.reduce(.max) { min($0, $1.version <= version ? now : $1.deadline) }
     }
@@ -35,7 +36,7 @@ struct EarlyCalls {
 
     mutating func cancel(_ request: RequestID) { items.removeAll { $0.request.id == request } }
 
-    /// Takes out those that can be carried out now, or must be refused.
+    /// Removes and returns the requests that can now proceed or must be rejected.
     mutating func takeDue(
         under version: UInt32, now: Microseconds
     ) -> [(request: ClientRequest, refusal: RequestFailure?)] {

@@ -8,11 +8,11 @@ struct MemberAnnouncer {
 
     init(_ attributes: MemberAttributes) { self.attributes = attributes }
 
-    /// Pause before an announcement that wasn't applied is made again: it may have been lost.
+    /// The delay before an unapplied announcement is repeated, because it may have been lost.
     static let retryMicroseconds: Microseconds = 500_000
 
-    /// Each member tells the cluster its name, client URLs and directory once, and again when they
-    /// have changed.
+    /// Proposes this member's name, client URLs and directory ID, unless the store already has
+    /// them.
     mutating func announceIfNeeded(_ node: inout NodeState) {
         nextDeadline = .max
         guard node.core.leader != nil, node.store.members.contains(where: { $0.id == node.id }),
@@ -24,7 +24,7 @@ struct MemberAnnouncer {
 }
 
 extension NodeState {
-    /// Whether the map holds what a member says of itself.
+    /// Whether the store has exactly these attributes for their member.
     func knows(_ attributes: MemberAttributes) -> Bool {
         store.members.contains {
             $0.id == attributes.id && $0.name == attributes.name

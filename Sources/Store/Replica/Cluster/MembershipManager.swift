@@ -4,7 +4,7 @@ import RaftCore
 
 /// Membership changes, one voter at a time (thesis chapter 4).
 ///
-/// Invariant: a change of the voters that the leader works out is proposed only after the new quorum
+/// Invariant: a change of the voters that the leader computes is proposed only after the new quorum
 /// has proven to be in contact and caught up. At most one change waits for that.
 struct MembershipManager {
     private var catchUpRound: CatchUpRound = CatchUpRound()
@@ -13,8 +13,9 @@ struct MembershipManager {
     /// The change that waits for proof of its quorum, or for its turn in the log.
     var heldChange: MembershipChange? { quorumChange?.change }
 
-    /// Proposes a membership. A change isn't forwarded and doesn't wait for a leader: whoever asks
-    /// for it has looked at the membership that it changes, and must look again after a failure.
+    /// Proposes a complete membership record. The request is not forwarded and does not wait for a
+    /// leader, because the caller derived it from the current membership and must reread that after
+    /// a failure.
     func acceptRecord(
         _ request: ClientRequest, _ node: inout NodeState, _ writes: inout WritePath
     ) throws(RequestFailure) {
@@ -24,7 +25,7 @@ struct MembershipManager {
             throw RequestFailure(
                 EtcdError(code: .invalidArgument, message: "martlet: malformed membership"))
         }
-        // The caller has seen the applied members, and would undo a change that it has missed.
+        // The caller has seen only the applied membership, so its record could undo a newer change.
         if node.core.isLeader,
             node.core.configurationIndex > node.store.appliedIndex
                 || record.members.contains(where: { node.store.removedMemberIDs.contains($0.id) })
@@ -41,25 +42,27 @@ struct MembershipManager {
                 PendingWrite(request: request.id, proposedIn: node.core.term),
                 deadline: node.deadline(of: request))
         case .notLeader, .transferring:
-            throw RequestFailure(.notLeader, detail: "ask the leader to change the membership")
+            throw RequestFailure(.notLeader, detail: "send the membership change to the leader")
         case .full:
             throw RequestFailure(
                 .tooManyRequests, detail: "the leader has too many uncommitted entries")
         case .configurationBusy:
             throw RequestFailure(
                 .unhealthyCluster,
-                detail: "another change is under way, or the leader is new; try again soon")
+                detail: "another membership change is in progress, or the leader is new; retry soon"
+            )
         case .configurationInvalid:
             throw RequestFailure(
                 EtcdError(code: .failedPrecondition, message: "martlet: not one step"),
-                detail: "a change adds, removes or promotes one voter; look at the members again")
+                detail: "a change may add, remove or promote only one voter; list the members again"
+            )
         }
     }
 
-    // MARK: - Changes that the leader works out
+    // MARK: - Changes that the leader computes
 
-    /// A change may be asked of any member; the leader makes it, and this member answers when it has
-    /// applied it.
+    /// Accepts a membership request on any member. The leader proposes the change, and this member
+    /// responds once it has applied it.
     mutating func acceptChange(
         _ request: ClientRequest, _ kind: MembershipChange.Kind, _ node: inout NodeState,
         _ writes: inout WritePath
@@ -75,12 +78,12 @@ struct MembershipManager {
             guard let leader = node.core.leader, node.canForward else {
                 throw RequestFailure(
                     .noLeader,
-                    detail: "only a leader changes the membership; is a majority running?")
+                    detail: "a membership change needs a leader; check that a majority is running")
             }
             guard node.peerProfiles[leader]?.abilities.contains(.changesMembers) ?? false else {
                 throw RequestFailure(
                     .notCapable,
-                    detail: "the leader runs an older version: upgrade it first, or hand over")
+                    detail: "the leader runs an older release; upgrade it or transfer leadership")
             }
             let call = PeerMessage.MemberCall(
                 boot: node.boot, sequence: sequence, kind: kind, body: request.body)
@@ -91,7 +94,7 @@ struct MembershipManager {
         writes.pending.add(write, deadline: node.deadline(of: request))
     }
 
-    /// A member asks for its client.
+    /// Handles a membership request that a peer has forwarded for its client.
     mutating func acceptForwarded(
         _ call: PeerMessage.MemberCall, for peer: MemberID, _ node: inout NodeState,
         _ writes: inout WritePath
@@ -128,7 +131,7 @@ struct MembershipManager {
         _ sequence: UInt64, _ error: EtcdError, _ node: inout NodeState, _ writes: inout WritePath
     ) {
         guard let write = writes.pending.remove(sequence) else { return }
-        node.fail(write.request, error, detail: "the leader refused the change")
+        node.fail(write.request, error, detail: "the leader rejected the membership change")
     }
 
     private mutating func propose(
@@ -142,7 +145,7 @@ struct MembershipManager {
         quorumChange = QuorumChange(change, for: origin, core: &node.core, now: node.now)
     }
 
-    /// Proposes or refuses the change that was held back; false while it keeps waiting.
+    /// Proposes or rejects the held change. Returns false if there is none or it keeps waiting.
     mutating func reviewHeldChange(_ node: inout NodeState, _ writes: inout WritePath) -> Bool {
         guard let waiting = quorumChange else { return false }
         let isLeading = node.core.isLeader && node.core.term == waiting.term
@@ -164,7 +167,7 @@ struct MembershipManager {
         after change: MembershipChange, for origin: Origin, in view: MembershipView,
         _ node: inout NodeState
     ) throws(RequestFailure) -> MembershipRecord {
-        // What is committed and not applied here would be undone.
+        // A record derived from the applied membership would undo an unapplied change.
         guard node.core.configurationIndex <= node.store.appliedIndex else { throw busy }
         do throws(EtcdError) {
             if origin.sequence == 0, case .promote(let member) = change {
@@ -174,14 +177,14 @@ struct MembershipManager {
         } catch {
             let isAboutQuorum = error == .unhealthyCluster || error == .learnerNotReady
             let remedy = """
-                the new voters need a majority, a promoted member among them, that is in contact \
-                with the leader and caught up; `kvctl doctor` shows who is not
+                a majority of the new voters, including any promoted member, must be in contact \
+                with the leader and caught up; run `kvctl doctor` to see which members are not
                 """
             throw RequestFailure(error, detail: isAboutQuorum ? remedy : "")
         }
     }
 
-    /// An unused id if the change adds a member, otherwise 0.
+    /// Returns an unused ID if the change adds a member, and 0 otherwise.
     private func newMemberID(for change: MembershipChange, _ node: inout NodeState) -> MemberID {
         guard case .add(let urls, _) = change else { return 0 }
         var newID = node.settings.memberID?(urls) ?? 0
@@ -210,11 +213,12 @@ struct MembershipManager {
     private var busy: RequestFailure {
         RequestFailure(
             .unhealthyCluster,
-            detail: "another change is under way, or the leader is new; try again soon")
+            detail: "another membership change is in progress, or the leader is new; retry soon")
     }
 
-    /// - Parameter waiting: what members must have proven. Without it, every connected member that
-    ///   has been heard lately is assumed to pass, so that only hopeless changes are refused.
+    /// - Parameter waiting: The held change whose round and index the members must have
+    ///   acknowledged. If nil, every connected member with recent contact passes, so that only
+    ///   changes that cannot succeed are rejected.
     private func membershipView(
         for waiting: QuorumChange? = nil, _ node: borrowing NodeState
     ) -> MembershipView {
@@ -244,7 +248,7 @@ struct MembershipManager {
         where state.match >= target
             && node.store.members.contains(where: { $0.id == state.member && $0.role == .staging })
         {
-            // A refusal is retried at the next heartbeat.
+            // A rejected promotion is retried at the next heartbeat.
             try? propose(
                 .promote(id: state.member),
                 for: Origin(member: node.id, boot: node.boot, sequence: 0), &node)
@@ -253,7 +257,7 @@ struct MembershipManager {
 }
 
 extension NodeState {
-    /// A change that a client here asked for is made.
+    /// Responds to a client whose membership change has been applied.
     mutating func answerChange(_ write: PendingWrite) {
         var message = header()
         if let urls = write.addedURLs {

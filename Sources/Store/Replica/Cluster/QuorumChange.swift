@@ -5,7 +5,7 @@ import RaftCore
 /// contact and caught up. Earlier contact proves neither: the member may have stopped since.
 final class QuorumChange {
     let change: MembershipChange
-    /// Sequence 0 stands for the leader's own promotion of a staging member.
+    /// The origin of the request. Sequence 0 marks the leader's own promotion of a staging member.
     let origin: Origin
     let term: Term
     /// Members must echo this round, which began after the request.
@@ -30,7 +30,7 @@ struct CatchUpRound {
     private var target: LogIndex = 0
     private var end: Microseconds = 0
 
-    /// The entry that a member must reach within the current round.
+    /// Returns the index that a member must reach within the current round.
     mutating func target(of core: borrowing Raft, now: Microseconds) -> LogIndex {
         if now >= end {
             target = max(core.commitIndex, 1)

@@ -1,17 +1,17 @@
 import Bounds
 import RaftCore
 
-/// The bytes of the newest entries, in memory.
+/// The payloads of the newest entries, in memory.
 ///
-/// Entries that aren't applied yet always stay; applied ones stay, for followers that are a little
-/// behind, up to a bound.
+/// Unapplied entries are always kept. Applied entries are kept up to a size limit, for followers
+/// that lag slightly.
 struct EntryTail {
     private var entries: [[UInt8]] = []
     private var head = 0
     private(set) var firstIndex: LogIndex
     private(set) var byteCount = 0
 
-    /// Bytes of applied entries that are kept at most.
+    /// The total size above which applied entries are evicted.
     private let maxAppliedBytes: Int
 
     init(firstIndex: LogIndex, maxAppliedBytes: Int) {
@@ -27,7 +27,7 @@ struct EntryTail {
     }
 
     mutating func append(_ bytes: [UInt8], at index: LogIndex) {
-        precondition(index == lastIndex + 1, "the tail has no gaps")
+        precondition(index == lastIndex + 1, "entries must be appended to the tail without gaps")
         entries.append(bytes)
         byteCount += bytes.count
     }
@@ -43,7 +43,7 @@ struct EntryTail {
         self = EntryTail(firstIndex: index, maxAppliedBytes: maxAppliedBytes)
     }
 
-    /// Lets applied entries go beyond the bound.
+    /// Evicts applied entries until the tail is within its size limit.
     mutating func trim(applied: LogIndex) {
         while byteCount > maxAppliedBytes, firstIndex <= applied, head < entries.count {
             Bound.tailBytes.reached()

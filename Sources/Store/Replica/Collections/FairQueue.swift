@@ -1,17 +1,17 @@
 /// One FIFO queue for each key. Keys take turns, so a long queue does not delay a short one.
 package struct FairQueue<Key: Hashable, Item> {
     private var queues: [Key: Queue<Item>] = [:]
-    /// Keys with items, in the order of their turns. Parked keys are missing.
+    /// The keys with items, in the order of their turns, excluding parked keys.
     private var turns: Queue<Key> = Queue()
     private var parked: Set<Key> = []
 
     /// Creates an empty queue.
     package init() {}
 
-    /// Whether no key waits for a turn. Parked keys do not.
+    /// Whether no key is waiting for a turn. Parked keys are ignored.
     package var isEmpty: Bool { turns.isEmpty }
 
-    /// Adds an item behind those of its key.
+    /// Adds an item to the end of its key's queue.
     package mutating func append(_ item: Item, for key: Key) {
         if queues[key] == nil { turns.append(key) }
         queues[key, default: Queue()].append(item)
@@ -19,7 +19,7 @@ package struct FairQueue<Key: Hashable, Item> {
 
     /// Removes the oldest item of the key whose turn it is.
     ///
-    /// - Parameter isPaused: such a key is parked with its items until `resume`.
+    /// - Parameter isPaused: Selects the keys to park, with their items, until `resume` is called.
     package mutating func popFirst(skipping isPaused: (Key) -> Bool = { _ in false }) -> Item? {
         while let key = turns.popFirst() {
             guard !isPaused(key) else {
@@ -42,7 +42,7 @@ package struct FairQueue<Key: Hashable, Item> {
 /// A FIFO queue with amortized constant-time operations.
 private struct Queue<Element> {
     private var newer: [Element] = []
-    /// The oldest last.
+    /// The older elements, in reverse order.
     private var older: [Element] = []
 
     var isEmpty: Bool { older.isEmpty && newer.isEmpty }

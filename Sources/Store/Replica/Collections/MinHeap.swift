@@ -1,4 +1,4 @@
-/// Values by a time or an index, the least first; equals in the order of the values.
+/// A binary min-heap of values keyed by a time or an index. Ties are ordered by value.
 struct MinHeap<Value: Comparable> {
     struct Item {
         var key: UInt64
@@ -11,7 +11,7 @@ struct MinHeap<Value: Comparable> {
 
     var first: Item? { items.first }
 
-    /// O(1) if keys come in ascending order, as deadlines nearly do.
+    /// Adds a value. This is O(1) if keys arrive in ascending order, as deadlines mostly do.
     mutating func push(_ key: UInt64, _ value: Value) {
         items.append(Item(key: key, value: value))
         siftUp(items.count - 1)
@@ -50,9 +50,11 @@ struct MinHeap<Value: Comparable> {
         }
     }
 
-    /// Examines `count` items, from where the last call stopped, and drops the unwanted ones.
+    /// Examines `count` items, continuing where the last call stopped, and removes the unwanted
+    /// ones.
     ///
-    /// It moves towards the root and never stays at a place, so that a removal is O(1) on average.
+    /// The sweep moves towards the root and advances at every step, so a removal is O(1) on
+    /// average.
     mutating func sweep(_ count: Int, where isUnwanted: (Item) -> Bool) {
         for _ in 0..<count where !items.isEmpty {
             sweepIndex = (sweepIndex == 0 ? items.count : min(sweepIndex, items.count)) - 1

@@ -1,26 +1,29 @@
 import Bounds
 
-/// Elements under numbers that come in about ascending order, most of which are taken out in about
-/// the order in which they came. To add, find or take out one costs O(1) amortised and allocates
-/// nothing. One that stays while thousands come and go is set aside, so that it doesn't keep their
-/// places.
+/// A map for keys that are added in roughly ascending order and removed in roughly the same order.
+///
+/// Insertion, lookup and removal take amortized O(1) time and do not allocate. An element that
+/// stays while thousands of later ones are removed moves to an overflow dictionary, so that their
+/// slots can be freed.
 public struct NumberedRing<Element> {
-    // A place for each number from the oldest element on that isn't set aside; nil where it is gone or never came.
+    // One slot per number, starting at the oldest element that is not in the overflow dictionary. A
+    // slot is nil if its element was removed or never added.
     @usableFromInline var places: [Element?] = []
     @usableFromInline var head = 0
     @usableFromInline var aside: [UInt64: Element] = [:]
     @usableFromInline var end: UInt64
     @usableFromInline var held = 0
 
-    /// Numbers that may be left out before a new one without setting what is here aside.
+    /// The largest gap before a new number that is filled with empty slots. A larger gap moves all
+    /// elements to the overflow dictionary.
     @usableFromInline static var widestGap: UInt64 { 64 }
 
-    /// An empty ring. Numbers may begin anywhere; they wrap around.
+    /// Creates an empty ring. Numbers may start anywhere, and wrap around.
     @inlinable public init(firstNumber: UInt64) { end = firstNumber }
 
-    /// The least number that the next element may have.
+    /// The number that the next appended element gets.
     @inlinable public var nextNumber: UInt64 { end }
-    /// Elements that are here.
+    /// The number of elements.
     @inlinable public var count: Int { held }
 
     @inlinable func place(of number: UInt64) -> Int? {
@@ -29,7 +32,7 @@ public struct NumberedRing<Element> {
         return places.count - Int(age)
     }
 
-    /// Adds an element under the next number, which it returns.
+    /// Adds an element with the next number, and returns that number.
     @inlinable public mutating func append(_ element: consuming Element) -> UInt64 {
         let number = end
         places.append(element)
@@ -50,7 +53,7 @@ public struct NumberedRing<Element> {
         head = 0
     }
 
-    /// Adds an element under a number that nothing stands under.
+    /// Adds an element with a number that is not in use.
     @inlinable public mutating func insert(_ element: consuming Element, at number: UInt64) {
         let gap = number &- end
         if gap <= Self.widestGap {
@@ -72,13 +75,13 @@ public struct NumberedRing<Element> {
         }
     }
 
-    /// The element with a number, nil if it isn't here.
+    /// The element with this number, if there is one.
     @inlinable public subscript(number: UInt64) -> Element? {
         if let place = place(of: number) { return places[place] }
         return aside.isEmpty ? nil : aside[number]
     }
 
-    /// Changes an element that is here.
+    /// Modifies the element with this number in place, if there is one.
     @inlinable public mutating func update(_ number: UInt64, _ change: (inout Element) -> Void) {
         if let place = place(of: number) {
             if places[place] != nil { change(&places[place]!) }
@@ -87,7 +90,7 @@ public struct NumberedRing<Element> {
         }
     }
 
-    /// Takes an element out.
+    /// Removes and returns the element with this number.
     @inlinable public mutating func remove(_ number: UInt64) -> Element? {
         guard let place = place(of: number) else {
             guard !aside.isEmpty, let element = aside.removeValue(forKey: number) else {
@@ -114,9 +117,9 @@ public struct NumberedRing<Element> {
         head = 0
     }
 
-    /// The numbers of the elements that are here, ascending.
+    /// The numbers of all elements, oldest first.
     @inlinable public var numbers: [UInt64] {
-        // Numbers may have wrapped around, so that the oldest isn't the least.
+        // Sort by age, because the numbers may have wrapped around.
         aside.keys.sorted { end &- $0 > end &- $1 }
             + (head..<places.count).compactMap { place in
                 places[place] == nil ? nil : end &- UInt64(places.count - place)

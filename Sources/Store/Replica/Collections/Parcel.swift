@@ -1,23 +1,23 @@
-/// Brings a value from the thread that made it to its replica, without leaving a copy behind: a store
-/// can't be copied, and a log that was read back would keep its memory.
+/// Moves a value to another thread without leaving a copy: a store is noncopyable, and a copy of a
+/// recovered log would retain its memory.
 ///
-/// `@unchecked Sendable`: the value is put in before the box changes threads and taken out once by
-/// the receiver; how it gets there orders the two.
+/// `@unchecked Sendable`: the value is stored before the box changes threads, and the receiver
+/// takes it out once. The mechanism that passes the box orders the two accesses.
 final class Parcel<Value: ~Copyable>: @unchecked Sendable {
     private var value: Value?
 
     init(_ value: consuming Value) { self.value = consume value }
 
     func take() -> Value {
-        guard let value = value.take() else { preconditionFailure("a value is taken once") }
+        guard let value = value.take() else { preconditionFailure("the value was already taken") }
         return value
     }
 }
 
 extension Parcel where Value: Copyable {
-    /// A copy of what is still to be taken.
+    /// A copy of the value, which must not have been taken yet.
     var copy: Value {
-        guard let value else { preconditionFailure("the value was taken") }
+        guard let value else { preconditionFailure("the value was already taken") }
         return value
     }
 }

@@ -10,11 +10,11 @@ struct ChangeRetention {
         node.core.isLeader ? nextReview : .max
     }
 
-    /// What a leader gives up each time, at most. So a clock that is years ahead takes a day of the history each
-    /// hour, and not all at once.
+    /// The maximum span of history that expires in one review. A clock that is years ahead thus
+    /// expires one day of history per hour, rather than all of it at once.
     private static let forgottenMilliseconds: UInt64 = 86_400_000
 
-    /// Lets go of kept changes that are older than they are to become.
+    /// Proposes the expiry of change records that are older than the retention period.
     mutating func expireIfDue(_ node: inout NodeState) {
         guard node.now >= nextReview else { return }
         nextReview = node.now + node.settings.keptReviewMicroseconds

@@ -3,12 +3,13 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// Requests compactions, and frees compacted history in bounded steps. `HistoryKeeper` is its policy.
+/// Requests compactions, and frees compacted history in bounded steps. `HistoryKeeper` is its
+/// policy.
 ///
 /// Invariant: a leader has at most one compaction for retention or space in flight.
 struct Compactor {
     private var history: HistoryKeeper
-    /// The entry that compacts; until it is applied there is nothing to decide.
+    /// The index of the last proposed compaction. No other is proposed until it is applied.
     private var proposedAt: LogIndex = 0
     /// Whether compacted history is still in memory.
     private(set) var isTrimming: Bool = false
@@ -33,7 +34,8 @@ struct Compactor {
         return !isTrimming || history.admitWhileTrimming(byteCount)
     }
 
-    /// Remembers which revision there is, and compacts as the leader when there is reason to.
+    /// Samples the current revision, and proposes a compaction if this member is the leader and one
+    /// is due.
     mutating func compactIfDue(adding bytes: UInt64 = 0, _ node: inout NodeState) {
         history.note(node.store.revision, now: node.now)
         guard node.core.isLeader, node.store.appliedTerm == node.core.term,
@@ -46,7 +48,8 @@ struct Compactor {
         reportCompaction(to: revision, reason, &node)
     }
 
-    /// Memory limits differ between members, so a follower requests this compaction too.
+    /// Requests a compaction if this member is short of memory. Memory limits differ between
+    /// members, so followers do this too.
     mutating func compactForMemory(_ node: inout NodeState, _ corruption: CorruptionGuard) {
         let pause = node.settings.raft.electionTimeoutMicroseconds
         guard
@@ -78,7 +81,7 @@ struct Compactor {
 
     mutating func compactionApplied() { isTrimming = true }
 
-    /// Trims compacted history a little at a time.
+    /// Frees compacted history in bounded steps.
     mutating func trimHistory(_ node: inout NodeState) {
         guard isTrimming, !node.backgroundApply.isRunning else { return }
         switch node.store.compactStep(budget: node.settings.portions.trimmedVersions) {

@@ -1,35 +1,37 @@
 import KVCore
 import RaftCore
 
-/// How much history is kept.
+/// The settings of automatic compaction.
 public struct HistorySettings: Equatable, Sendable {
-    /// What is kept however much space there is.
+    /// How much revision history is retained while there is enough space.
     public enum Retention: Equatable, Sendable {
-        /// All of it.
+        /// Retains all revisions.
         case everything
-        /// The changes of so long.
+        /// Retains the revisions of this period.
         case microseconds(Microseconds)
-        /// So many revisions.
+        /// Retains this number of revisions.
         case revisions(Int64)
     }
 
-    /// What `--auto-compaction-mode` and `--auto-compaction-retention` say.
+    /// The retention set by `--auto-compaction-mode` and `--auto-compaction-retention`.
     public var retention = Retention.everything
-    /// Watchers and caches that were away for so long find what they missed, even where space is short.
+    /// The period of recent history that survives a compaction for space, so that watchers and
+    /// caches can resume. It is compacted only when writes would otherwise be rejected.
     public var sparedMicroseconds: Microseconds = 300_000_000
-    /// The longest pause between two looks at what is older than the retention.
+    /// The maximum interval between two compactions for retention.
     public var reviewMicroseconds: Microseconds = 300_000_000
-    /// Logical bytes that this member's memory can hold; beyond them it requests a compaction.
+    /// The logical size that fits into this member's memory. Above it, the member requests a
+    /// compaction.
     public var memoryBudgetBytes = UInt64.max
 
-    /// All history is kept while there is space.
+    /// Creates settings that retain all history while there is space.
     public init() {}
 }
 
-/// Which revision there was when: each member remembers it by its own clock, so that one that comes to
-/// lead knows already. Never more than a few dozen moments.
+/// Samples the revision over time, keeping a few dozen samples at most. Every member does this with
+/// its own clock, so that a new leader already has the samples.
 struct RevisionAges {
-    /// Moments that are remembered within the span.
+    /// The number of samples within the span.
     static let momentCount: Microseconds = 30
 
     let span: Microseconds
@@ -37,7 +39,7 @@ struct RevisionAges {
 
     init(span: Microseconds) { self.span = span }
 
-    /// When the next moment is due.
+    /// When the next sample is due.
     var nextNote: Microseconds {
         moments.last.map { $0.time + max(1, span / Self.momentCount) } ?? 0
     }
@@ -45,32 +47,33 @@ struct RevisionAges {
     mutating func note(_ revision: Int64, now: Microseconds) {
         guard now >= nextNote else { return }
         moments.append((now, revision))
-        // The newest one beyond the span is the answer.
+        // Keep the newest sample that is older than the span, because `oldest` returns it.
         while moments.count > 1, moments[1].time + span <= now { moments.removeFirst() }
     }
 
-    /// The revision that there was a whole span ago; nil if that isn't known.
+    /// Returns the revision of one span ago, or nil if the samples do not reach back that far.
     func oldest(now: Microseconds) -> Int64? {
         guard let first = moments.first, first.time + span <= now else { return nil }
         return first.revision
     }
 }
 
-/// The leader compacts by itself: what is older than the retention, and, before writes have to be refused
-/// for want of space, the older half of the history.
+/// Decides when to compact automatically. The leader compacts revisions older than the retention
+/// period, and the older half of the history before the quota would reject writes.
 struct HistoryKeeper {
-    /// Of the quota, in use when history begins to yield, in percent.
+    /// The percentage of the quota in use above which old history is compacted.
     private static let fullPercent: UInt64 = 80
-    /// Of the quota, in use when the youngest history yields as well.
+    /// The percentage of the quota in use above which recent history is compacted too.
     private static let refusingPercent: UInt64 = 97
 
     let settings: HistorySettings
     private(set) var spared: RevisionAges
     private(set) var retained: RevisionAges?
     private var nextReview: Microseconds = 0
-    /// When to look at a store that exceeds the memory budget.
+    /// When to next check a store that exceeds the memory budget.
     private(set) var nextMemoryReview: Microseconds = 0
-    /// The compaction last requested for memory, and when the request counts as lost.
+    /// The last compaction requested for memory, and the time at which the request is considered
+    /// lost.
     private var memoryRequest: (revision: Int64, retryAt: Microseconds) = (0, 0)
     private static let memoryReviewMicroseconds: Microseconds = 20_000
     /// Bytes of writes accepted while compacted history is still in memory.
@@ -90,16 +93,16 @@ struct HistoryKeeper {
         retained?.note(revision, now: now)
     }
 
-    /// To which revision the history is to be compacted, and why; nil while it may stay.
+    /// Returns the revision to compact to and the reason, or nil if no compaction is due.
     ///
-    /// - Parameter bytes: what is about to be added.
+    /// - Parameter bytes: The size of the writes that are about to be added.
     mutating func target(
         in store: borrowing Store, adding bytes: UInt64, now: Microseconds
     ) -> (Int64, Compaction.Reason)? {
         if let revision = targetForSpace(in: store, adding: bytes, now: now) {
             return (revision, .space)
         }
-        // Nothing stands before revision 1.
+        // Compacting to revision 1 would free nothing.
         guard now >= nextReview, let revision = outdated(in: store, now: now),
             revision > max(1, store.compactedRevision)
         else { return nil }
@@ -124,7 +127,8 @@ struct HistoryKeeper {
         return revision
     }
 
-    /// A snapshot in progress keeps compacted history in memory, so writes must not outrun it.
+    /// Whether to admit a write during trimming. A snapshot in progress keeps compacted history in
+    /// memory, so writes must not outrun it.
     mutating func admitWhileTrimming(_ byteCount: Int) -> Bool {
         guard bytesWhileTrimming < max(settings.memoryBudgetBytes / 2, Self.minBytesWhileTrimming)
         else { return false }
@@ -156,23 +160,23 @@ struct HistoryKeeper {
     }
 }
 
-/// A compaction that a member requests by itself.
+/// An automatic compaction that a member has requested.
 public struct Compaction: Equatable, Sendable {
-    /// Why it is made.
+    /// The cause of an automatic compaction.
     public enum Reason: Equatable, Sendable {
-        /// The history is older than it has to be kept.
+        /// The history is older than the retention period.
         case retention
-        /// Space is short.
+        /// The store is close to its quota.
         case space
         /// The member's memory limit is below the quota.
         case memory
     }
-    /// The revision that is kept, and all behind it.
+    /// The oldest revision that is retained.
     public var revision: Int64
-    /// Why.
+    /// Why the compaction was requested.
     public var reason: Reason
-    /// What is in use, and the quota.
+    /// The store's logical size before the compaction.
     public var logicalBytes: UInt64
-    /// See there.
+    /// The cluster's space quota.
     public var quotaBytes: UInt64
 }

@@ -3,9 +3,10 @@ import RaftCore
 
 /// This member's reaction to a corruption alarm.
 ///
-/// A member whose state differs from the majority's serves no data and hands leadership over. Its log is
-/// intact, so it keeps voting. An operator's resync replaces its state with the leader's, after which the
-/// alarm clears. Without a majority all members stop serving until an operator chooses a state.
+/// A member whose state differs from the majority's serves no data and transfers its leadership.
+/// Its log is intact, so it keeps voting. An operator's resync replaces its state with the
+/// leader's, after which the alarm clears. Without a majority, all members stop serving until an
+/// operator chooses a state.
 struct CorruptionGuard {
     /// Cached from the store's alarms, because every request checks it.
     private(set) var isAlarmed: Bool = false
@@ -13,10 +14,10 @@ struct CorruptionGuard {
     private(set) var awaitsResync: Bool = false
     private(set) var nextDeadline: Microseconds = .max
 
-    /// Pause between two tries of something that a peer may have missed.
+    /// The delay before retrying a request that a peer may have missed.
     static let retryMicroseconds: Microseconds = 1_000_000
 
-    /// Follows a change of the alarms. Returns true if this member has to stop serving now.
+    /// Handles a change of the alarms. Returns true if this member must stop serving now.
     mutating func review(_ node: inout NodeState) -> Bool {
         guard node.store.isInDoubt(node.id) != isAlarmed else { return false }
         isAlarmed.toggle()
@@ -29,11 +30,11 @@ struct CorruptionGuard {
     func detail(_ node: borrowing NodeState) -> String {
         let hexID = String(node.id, radix: 16)
         return node.store.isInDoubt(0)
-            ? "the members' data differs, and nobody can tell which is right; see `kvctl alarm list`"
-            : "this member's data differs from that of the others; `kvctl member resync \(hexID)` mends it"
+            ? "the members' data differs, and no majority agrees; run `kvctl alarm list`"
+            : "this member's data differs from the majority's; repair it with `kvctl member resync \(hexID)`"
     }
 
-    /// An operator wants a member's state replaced.
+    /// Handles an operator's request to replace a member's state.
     mutating func resync(_ member: MemberID, _ node: borrowing NodeState) {
         guard member == node.id else { return }
         awaitsResync = true

@@ -2,20 +2,20 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// A full disk.
+/// This member's reaction to a full disk.
 ///
-/// The log prepares its segments ahead, so a member knows that it will have no room while it still has
-/// most of a segment. It takes no more writes of clients, offers leadership to the others one by one,
-/// and looks for room again and again. What is left of the segment serves consensus: votes and the
-/// entries of a leader that does have room. When that is used up, too, it acknowledges nothing more
-/// and waits; it never fails a write that it began.
+/// The log preallocates segments, so a member detects a full disk while most of a segment is still
+/// free. It then rejects client writes, offers leadership to the other voters one by one, and
+/// periodically retries the allocation. The rest of the segment is used for consensus: votes, and
+/// the entries of a leader that has disk space. Once that is full too, the member acknowledges no
+/// more entries and waits. It never fails a disk write that it has started.
 struct DiskSpaceMonitor {
-    /// When to look for room again, and for somebody who has some.
+    /// When to next retry the allocation and the leadership transfer.
     private(set) var nextDeadline: Microseconds = .max
-    /// Voters that were offered leadership and didn't take it.
+    /// The voters that were offered leadership and did not take it.
     private var offered: [MemberID] = []
-    /// Whether the leader was told how far the logs agree since the last look. What it sends behind
-    /// that place waits for an answer there, and isn't sent over and over.
+    /// Whether the leader has been sent this member's match index since the last retry. Later
+    /// appends are dropped, so the leader waits for their responses instead of resending them.
     private var hasToldLeader = false
 
     mutating func peerConnected() { hasToldLeader = false }
@@ -24,7 +24,7 @@ struct DiskSpaceMonitor {
         if node.log.isShortOfRoom { nextDeadline = node.now }
     }
 
-    /// The log found no room for a further segment, or has found some.
+    /// Handles the log's report that the disk is full, or has space again.
     mutating func spaceChanged(_ node: inout NodeState) {
         self = DiskSpaceMonitor()
         node.isBehindOnFullDisk = false
@@ -32,7 +32,7 @@ struct DiskSpaceMonitor {
         if node.log.isShortOfRoom { offerLeadership(&node) }
     }
 
-    /// Runs now and then while the disk is full.
+    /// Runs periodically while the disk is full.
     mutating func recheck(_ node: inout NodeState) {
         node.log.lookForRoom()
         hasToldLeader = false
@@ -42,7 +42,7 @@ struct DiskSpaceMonitor {
     private mutating func offerLeadership(_ node: inout NodeState) {
         if let deadline = node.core.transferDeadline { return nextDeadline = deadline }
         let isOffering = offerLeadershipToNext(&node)
-        // Whoever has no room either lets the offer pass; then it is the next one's turn.
+        // A target whose disk is full too ignores the offer, so try the next one after a timeout.
         nextDeadline =
             node.now
             + (isOffering
@@ -50,8 +50,8 @@ struct DiskSpaceMonitor {
                 : node.settings.roomLookMicroseconds)
     }
 
-    /// Hands leadership to the voter with the highest priority, then the longest log, among those
-    /// that weren't asked yet. False if there is none; then all may be asked again.
+    /// Transfers leadership to the untried voter with the highest priority, then the longest log.
+    /// If there is none, returns false and starts over.
     private mutating func offerLeadershipToNext(_ node: inout NodeState) -> Bool {
         guard node.core.isLeader else { return false }
         let next = node.core.peerStates
@@ -73,16 +73,16 @@ struct DiskSpaceMonitor {
         return true
     }
 
-    // MARK: - What peers send meanwhile
+    // MARK: - Peer messages while the disk is full
 
-    /// What is left of a message for a member whose disk is full; nil if that is nothing.
+    /// Trims a message to what a member with a full disk can accept, or returns nil to drop it.
     ///
-    /// Entries that find no room must not enter the log: votes would wait behind them.
+    /// Entries that do not fit must not enter the log, because later votes would queue behind them.
     mutating func admit(_ message: PeerMessage, _ node: inout NodeState) -> PeerMessage? {
         guard case .raft(var raft, var entryBytes) = message else { return message }
         switch raft.body {
         case .timeoutNow:
-            return nil  // An offer of leadership, for somebody who has room.
+            return nil  // A member with a full disk declines leadership.
         case .append(var append):
             let follows = node.core.term(at: append.previous.index) == append.previous.term
             var count = fittingCount(of: append, entryBytes, node)
@@ -109,7 +109,7 @@ struct DiskSpaceMonitor {
         }
     }
 
-    /// How many of an append's entries are here already or find room.
+    /// Returns how many of an append's entries are already in the log or fit on the disk.
     private func fittingCount(
         of append: Message.Append, _ entryBytes: [[UInt8]], _ node: borrowing NodeState
     ) -> Int {
@@ -129,19 +129,19 @@ struct DiskSpaceMonitor {
 }
 
 extension NodeState {
-    /// Whether this leader's log has room for an entry of its own making.
+    /// Whether this leader's log has disk space for an entry that it proposes.
     func hasRoom(for entry: [UInt8], isConfiguration: Bool) -> Bool {
         guard log.isShortOfRoom else { return true }
         return LogEntry.recordByteCount(entry.count)
             <= log.remainingEntryBytes(withReserve: isConfiguration)
     }
 
-    /// What a client is told: the file, the cause and the remedy.
+    /// The failure detail for a full disk: the file, the cause and the remedy.
     var shortageDetail: String {
         guard let shortage = log.shortage else { return "" }
         return """
-            its log finds no room, \(shortage); free space on that disk, and the member goes on by \
-            itself
+            the disk is full, \(shortage); free space on that disk, and the member resumes \
+            automatically
             """
     }
 }

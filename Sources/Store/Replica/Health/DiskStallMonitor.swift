@@ -1,9 +1,9 @@
 import RaftCore
 
-/// A hung or very slow disk: a write to the log has been outstanding for an election timeout.
+/// Detects a hung or very slow disk: a log write that has been outstanding for an election timeout.
 ///
-/// Heartbeats do not wait for the disk, so followers never depose such a leader. It hands over by
-/// itself if the others can commit without it.
+/// Heartbeats do not wait for the disk, so followers never depose such a leader. It transfers its
+/// leadership if the others can commit without it.
 struct DiskStallMonitor {
     private typealias Write = (token: UInt64, startedAt: Microseconds)
 
@@ -50,7 +50,7 @@ struct DiskStallMonitor {
                 && $0.lastContact + timeout >= node.now
         }
         guard ahead >= node.core.configuration.quorumSize else { return }
-        // A transfer holds writes back for up to one timeout, so they get the next one.
+        // A transfer blocks writes for up to one timeout, so leave them another before retrying.
         nextHandOver = node.now + 2 * timeout
         node.handOverLeadership()
     }

@@ -1,11 +1,15 @@
 import RaftCore
 
-/// Whom a member that starts again hears first, before it takes part in consensus.
+/// Keeps a restarted member out of consensus until its peers have checked that its data directory
+/// is not stale.
 ///
-/// Its directory may be an older copy, and the first who asks may be one that doesn't know it either:
-/// 1. n1 and n3 acknowledge a write, and n1's directory goes back; 2. n2, which was behind, gets n1's
-/// vote, and leads without that write; 3. only then does n3 reach n1 and say what it lacks.
-/// So everybody speaks first who can be reached within an election timeout.
+/// The first peer to connect may be unable to detect a stale directory:
+///
+/// 1. n1 and n3 acknowledge a write, and n1's directory is rolled back.
+/// 2. n2, which lags, gets n1's vote and becomes the leader without that write.
+/// 3. Only then does n3 reach n1 and report the rollback.
+///
+/// The member therefore waits for all peers, for up to an election timeout.
 struct Introductions {
     private var awaited: Set<MemberID> = []
     private let deadline: Microseconds
@@ -15,9 +19,10 @@ struct Introductions {
         self.deadline = deadline
     }
 
-    /// Until when this member only listens; 0 when it has heard everybody.
+    /// The time until which this member stays out of consensus, or 0 once all peers are accounted
+    /// for.
     var silentUntil: Microseconds { awaited.isEmpty ? 0 : deadline }
 
-    /// A peer has said what it knows, or has no process that could.
+    /// Records that a peer has sent its directory record, or is known to be down.
     mutating func heard(_ peer: MemberID) { awaited.remove(peer) }
 }

@@ -2,44 +2,45 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// What a member tells the others of itself now and then, and when there is more to tell.
+/// Proposes this member's periodic reports, which detect two kinds of failure.
 ///
-/// - **Directories that go back in time.** Virtual machines and backups bring back older copies of a data
-///   directory, and with them votes and acknowledgements are forgotten that others rely upon. So the
-///   cluster remembers of each member the number of its newest process, which its directory has noted
-///   before, and a committed entry that its disk held. Peers tell one another what is on record before
-///   anything else; a directory that lacks it takes part in nothing.
-/// - **States that differ.** The leader's reports open comparisons, and everybody's answer them
-///   (`StateCheck`).
+/// - **Stale directories.** A virtual machine snapshot or a backup can roll a data directory back,
+///   losing votes and acknowledgements that other members rely on. The cluster therefore records
+///   each member's latest start ID, which the member first saves in its directory, and a committed
+///   index that was on its disk. Peers send each other these records before any other message, and
+///   a member whose directory does not match stops.
+/// - **Diverged states.** The leader's report starts a comparison of state hashes, and each
+///   member's next report contains its hash (`StateCheck`).
 struct MemberReporter {
-    /// The numbers of the processes that have run on this directory, this one's last.
+    /// The start IDs of the processes that have run on this directory. The last is the current one.
     private let starts: [UInt64]
-    /// Whether the cluster has this process on record.
+    /// Whether the cluster has recorded this process's start ID.
     private var isKnown = false
-    /// Whether this member hasn't told its state where states are compared, or the leader is to ask for them.
+    /// Whether this member has yet to report its hash for the current state check, or a new check
+    /// is needed.
     private var owesAnswer = false
-    /// The revision at the last report: without further changes it stays true.
+    /// The revision at the last report. No further report is needed until it changes.
     private var reportedRevision: Int64 = 0
     private var nextReport: Microseconds = 0
 
     init(starts: [UInt64]) { self.starts = starts }
 
-    /// When there is something to report again.
+    /// Returns when the next report is due.
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
         isKnown && !owesAnswer && node.store.revision == reportedRevision ? .max : nextReport
     }
 
-    /// The map has taken in a report, or was replaced.
+    /// Updates the reporting state after a report was applied or the store was replaced.
     mutating func review(_ node: borrowing NodeState) {
         isKnown = node.store.directory(of: node.id)?.start == starts.last
         owesAnswer = node.store.openCheck(of: node.id) != nil || node.store.needsCheck
     }
 
-    /// Puts on record which process runs on this directory, what its disk holds, and what its state is: at
-    /// the start, every few seconds under load, and once after it.
+    /// Reports this process's start ID, durable commit index and state hash: at startup, every few
+    /// seconds under load, and once after the load ends.
     mutating func reportIfDue(_ node: inout NodeState) {
         guard node.now >= nextDeadline(node) else { return }
-        // What isn't heard of is said again.
+        // A report may be lost, so it is repeated until it is applied.
         nextReport =
             node.now
             + (isKnown ? node.settings.reportMicroseconds : MemberAnnouncer.retryMicroseconds)
@@ -58,7 +59,7 @@ struct MemberReporter {
         node.proposeInternal(.memberReport, report.encode())
     }
 
-    /// A peer says what is on record of this member.
+    /// Stops this member if a peer's record shows that its data directory is stale.
     func compareDirectory(with record: DirectoryRecord, _ node: inout NodeState) {
         guard record.member == node.id else { return }
         if starts.contains(record.start), node.core.lastIndex >= record.heldIndex { return }

@@ -3,16 +3,16 @@ import RaftCore
 /// Leader priority: announces this member's placement, orders campaigns, and returns leadership to
 /// a preferred voter.
 ///
-/// Priority never changes who may vote for whom. Leadership cannot flap, because it only moves to
-/// a strictly higher priority, only after the target has been healthy for a while, and ever more
-/// rarely after a failure. While all priorities are the default, this component has no timer.
+/// Priority never affects votes. Leadership cannot flap, because it moves only to a strictly higher
+/// priority, only after the target has been healthy for a while, and with exponential backoff after
+/// a failure. While all priorities are the default, this component has no timer.
 struct LeaderPreference {
     /// How long a target must have been healthy and caught up.
     static let settleElectionTimeouts: UInt64 = 3
-    /// The pause after a failed transfer, or after a member has failed as the leader. It doubles with
-    /// each further failure.
+    /// The backoff after a failed transfer, or after a member has failed as the leader. It doubles
+    /// with each further failure.
     static let firstBackoffElectionTimeouts: UInt64 = 5
-    /// A member that has led for this long starts with the shortest pause again.
+    /// A member's backoff is reset once it has been the leader for this long.
     static let provenElectionTimeouts: UInt64 = 60
     private static let reviewsPerElectionTimeout: UInt64 = 4
 
@@ -33,15 +33,15 @@ struct LeaderPreference {
     private var announced: (canLead: Bool, time: Microseconds) = (false, 0)
     private var lastReview: (time: Microseconds, commitIndexes: (LogIndex, LogIndex)) = (0, (0, 0))
     private var healthySince: [MemberID: Microseconds] = [:]
-    /// Outlives this member's term, which a failed transfer may end.
+    /// The backoff of each member. It outlives this member's term, which a failed transfer may end.
     private var backoffs: [MemberID: Backoff] = [:]
-    /// The latest transfer, until the next leader is known. It counts as failed until then, and its
-    /// target gets the earlier backoff back if it succeeds.
+    /// The latest transfer, until the next leader is known. It is treated as failed until then, and
+    /// its target's earlier backoff is restored if it succeeds.
     private var attempt: (target: MemberID, earlier: Backoff?)?
     /// The other member that this one follows.
     private var followed: Tenure?
-    /// The leader that was lost last, and its backoff before that. It has not failed if it turns out to
-    /// lead still: this member was merely cut off.
+    /// The last leader that was lost, and its earlier backoff. If it turns out to be the leader
+    /// still, it has not failed: only this member was partitioned.
     private var lost: (tenure: Tenure, earlier: Backoff?)?
     /// The term that an operator gave this member with MoveLeader.
     private var hold: (term: Term, until: Microseconds) = (0, 0)
@@ -61,7 +61,7 @@ struct LeaderPreference {
     mutating func receive(
         _ placement: MemberPlacement, canLead: Bool, from peer: MemberID, _ node: inout NodeState
     ) {
-        // It is repeated every election timeout, and one loss is tolerated.
+        // Announcements are repeated every election timeout, and one loss is tolerated.
         node.placements.announcements[peer] = PeerPlacements.Announcement(
             placement: placement, canLead: canLead,
             validUntil: node.now + node.settings.raft.electionTimeoutMicroseconds * 5 / 2)
@@ -80,12 +80,14 @@ struct LeaderPreference {
         }
         if let attempt, leader == attempt.target { backoffs[leader] = attempt.earlier }
         (attempt, lost) = (nil, nil)
-        // The pause is over once it leads, but its next failure still doubles it.
+        // The backoff ends when the member becomes the leader, but its next failure still doubles
+        // it.
         backoffs[leader]?.retryAt = 0
         peersChanged(&node)
     }
 
-    /// A leader has failed if it fell silent, stepped down, or left because it was unfit to lead.
+    /// Backs off from the former leader if it timed out, stepped down, or transferred leadership
+    /// because it was unfit to lead.
     private mutating func judgeFormerLeader(currentTerm: Term, _ node: borrowing NodeState) {
         guard let tenure = followed.take() else { return }
         let leader: MemberID = tenure.leader
@@ -137,7 +139,8 @@ struct LeaderPreference {
             }
         }
         peersChanged(&node)
-        // A process that was frozen knows nothing about its peers' health meanwhile.
+        // If this process was paused, it has no information about its peers' health during the
+        // pause.
         if node.now > lastReview.time + timeout { healthySince = [:] }
         node.placements.caughtUpIndex = lastReview.commitIndexes.0
         lastReview = (node.now, (lastReview.commitIndexes.1, node.core.commitIndex))
@@ -160,7 +163,7 @@ struct LeaderPreference {
         node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(message)))
     }
 
-    /// This member's place among those who would campaign if the leader failed.
+    /// Returns this member's order among the voters that would campaign if the leader failed.
     private func campaignOrder(_ node: borrowing NodeState) -> Raft.CampaignOrder {
         let rivals: [UInt8] = node.core.configuration.voters.filter {
             $0 != node.core.leader && node.connectedPeers.contains($0)
@@ -205,7 +208,7 @@ extension NodeState {
             }
     }
 
-    /// Whether the peer understands `placement` and `leaderHold`.
+    /// Whether the peer supports the `placement` and `leaderHold` messages.
     func announcesPlacement(to peer: MemberID) -> Bool {
         peerProfiles[peer]?.abilities.contains(.knowsPlacement) == true
     }

@@ -3,12 +3,13 @@ import RaftCore
 
 /// MoveLeader requests, which wait until a leadership transfer has succeeded or timed out.
 struct LeadershipTransfers {
-    /// Clients that wait for a member to lead.
+    /// The pending MoveLeader requests and their targets.
     private var moves: [(request: RequestID, target: MemberID)] = []
-    /// Whether leadership was being handed over when the clock was last looked at.
+    /// Whether a transfer was in progress at the last timer event.
     private var wasTransferring = false
 
-    /// Hands leadership to a member that the client names. As in etcd only the leader does.
+    /// Starts a transfer to the member that the client names. As in etcd, only the leader accepts
+    /// the request.
     mutating func accept(
         _ request: ClientRequest, _ node: inout NodeState, _ preference: inout LeaderPreference
     ) throws(RequestFailure) {
@@ -26,13 +27,13 @@ struct LeadershipTransfers {
         }
         guard node.core.isLeader else { throw RequestFailure(.notLeader, detail: "") }
         guard node.core.configuration.isVoter(target) else {
-            throw RequestFailure(.badLeaderTransferee, detail: "it is no voter of this cluster")
+            throw RequestFailure(.badLeaderTransferee, detail: "the target is not a voter")
         }
         guard target != node.id else {
             preference.hold(term: node.core.term, node)
             return node.respond(request.id, [])
         }
-        // This precedes the order to campaign, on the same connection.
+        // This arrives before `timeoutNow`, because both use the same connection.
         if node.announcesPlacement(to: target) {
             let hold: [UInt8] = PeerCodec.encode(.leaderHold(node.core.term + 1))
             node.effects.append(.sendPeer(to: target, frame: hold))
@@ -41,7 +42,7 @@ struct LeadershipTransfers {
         moves.append((request.id, target))
     }
 
-    /// Somebody leads now, or still: as wished, or not.
+    /// Completes the pending requests: those for `successor` succeed, and the others fail.
     mutating func end(successor: MemberID, _ node: inout NodeState) {
         for move in moves {
             if move.target == successor {
@@ -49,13 +50,19 @@ struct LeadershipTransfers {
             } else {
                 node.fail(
                     move.request, .timeout,
-                    detail: "the member didn't take over; is it up, and has it room on its disk?")
+                    detail:
+                        """
+                        the target did not become the leader; check that it is running and has \
+                        free disk space
+                        """
+                )
             }
         }
         moves.removeAll()
     }
 
-    /// Whether a transfer has ended since the last call with this member still the leader.
+    /// Fails the pending requests and returns true if a transfer has ended with this member still
+    /// the leader.
     mutating func endIfAborted(_ node: inout NodeState) -> Bool {
         let isAborted = wasTransferring && node.core.isLeader && !node.core.isTransferring
         wasTransferring = node.core.isTransferring

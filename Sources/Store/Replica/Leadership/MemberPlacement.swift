@@ -5,12 +5,12 @@ import RaftCore
 public struct MemberPlacement: Equatable, Sendable {
     /// The valid priorities.
     public static let priorities: ClosedRange<UInt8> = 0...100
-    /// Also the priority of a member that announces none.
+    /// The default priority, which also applies to a member that announces none.
     public static let defaultPriority: UInt8 = 50
 
-    /// Empty if none is configured.
+    /// The member's zone, or empty if none is configured.
     public var zone: String
-    /// Higher is preferred.
+    /// The member's leader priority. Higher values are preferred.
     public var leaderPriority: UInt8
 
     /// Creates a placement.
@@ -20,12 +20,12 @@ public struct MemberPlacement: Equatable, Sendable {
     }
 }
 
-/// What the peers have announced.
+/// The placements that the peers have announced.
 struct PeerPlacements {
     struct Announcement {
         let placement: MemberPlacement
         let canLead: Bool
-        /// `canLead` says nothing after this time.
+        /// The time at which `canLead` expires.
         let validUntil: Microseconds
     }
 
@@ -38,7 +38,7 @@ struct PeerPlacements {
         announcements[peer]?.placement.leaderPriority ?? MemberPlacement.defaultPriority
     }
 
-    /// Nil if the peer has not said so recently.
+    /// Whether the peer is fit to lead, or nil if it has not announced that recently.
     func canLead(_ peer: MemberID, now: Microseconds) -> Bool? {
         announcements[peer].flatMap { now < $0.validUntil ? $0.canLead : nil }
     }
@@ -67,7 +67,7 @@ extension NodeState {
         }.map(\.member)
     }
 
-    /// Hands leadership over to the best voter. With equal priorities, Raft chooses.
+    /// Transfers leadership to the best voter. With equal priorities, Raft chooses the target.
     mutating func handOverLeadership() {
         let successor: MemberID? = hasUnequalPriorities ? eligibleSuccessors.first : nil
         core.step(.transferLeadership(to: successor), now: now)

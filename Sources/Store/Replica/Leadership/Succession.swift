@@ -1,12 +1,13 @@
 import RaftCore
 
-/// What members tell each other when a live leader's leadership ends.
+/// The messages that members exchange when a running leader loses its leadership.
 ///
-/// A leader that steps down without a successor says so, and its followers campaign at once.
+/// A leader that steps down without a successor announces it, and its followers campaign
+/// immediately.
 ///
-/// Followers of earlier releases offer a forwarded write again only if the former leader refuses it.
-/// So a former leader that is shutting down keeps its connections open, for an election timeout at
-/// most, until each connected peer has sent an empty forward for its term.
+/// Followers of earlier releases retry a forwarded write only if the former leader rejects it. A
+/// former leader that is shutting down therefore keeps its connections open, for at most an
+/// election timeout, until each connected peer has sent an empty forward for its term.
 struct Succession {
     private var current: (leader: MemberID, term: Term)?
     /// The last term that this member led, and when it stopped.
@@ -14,7 +15,7 @@ struct Succession {
     /// The latest term that each peer has finished forwarding in.
     private var drainedTerms: [MemberID: Term] = [:]
 
-    /// Whether a peer may still need a refusal from this member.
+    /// Whether a peer may still be waiting for this member to reject a forwarded write.
     func owesRefusals(_ node: borrowing NodeState) -> Bool {
         guard let own, node.now < own.endedAt + node.settings.raft.electionTimeoutMicroseconds
         else { return false }

@@ -2,25 +2,27 @@ import Bounds
 import KVCore
 import RaftCore
 
-/// When leases end, by this leader's monotonic clock. Runs on a leader only.
+/// Tracks lease deadlines on the leader's monotonic clock. It runs only on a leader.
 ///
-/// A new leader can't know how long ago the old one renewed a lease, so it grants each what the
-/// log says is left and an election timeout on top: a failover extends a lease by a bounded time.
+/// A new leader cannot know when its predecessor last renewed a lease, so it gives each lease the
+/// remaining TTL from the log plus an election timeout. A failover thus extends a lease by a
+/// bounded time.
 struct LeaseClock {
     struct Item: Sendable {
-        /// The whole time of the lease.
+        /// The lease's full TTL.
         var grantedSeconds: Int64
         var deadline: Microseconds
-        /// Where the heap has it; no later than the deadline.
+        /// The lease's key in the heap, which is never later than its deadline.
         var queuedAt: Microseconds
-        /// When the latest renewal that counted was received.
+        /// When the latest effective renewal was received.
         var renewedFrom: Microseconds?
         var isExpiring = false
-        /// Remaining time is recorded in the log and must be cleared before a renewal counts.
+        /// Whether the log has a checkpoint of the remaining TTL, which must be cleared before a
+        /// renewal takes effect.
         var hasCheckpoint: Bool
-        /// When the latest renewal that still waits was received, and until when it keeps the lease.
+        /// When the latest pending renewal was received, and until when it keeps the lease alive.
         var hold: (receivedAt: Microseconds, until: Microseconds)?
-        /// When the time ends that earlier leaders may have promised. Set only while leaders change
+        /// The latest expiry that earlier leaders may have promised. Set only while leaders change
         /// often, and until a renewal arrives.
         var inheritedEnd: Microseconds?
 
@@ -49,24 +51,26 @@ struct LeaseClock {
 
     private(set) var isRunning = false
     private(set) var items: Items = Items()
-    /// Leases whose expiry is proposed and not applied. One entry of them at a time: what clients
-    /// want meanwhile takes turns with it, however many leases end at once.
+    /// The number of leases whose expiry is proposed but not applied. Only one expiry entry is in
+    /// flight at a time, so that client writes interleave with a mass expiry.
     private var expiringCount = 0
-    /// One entry for each lease: a renewal leaves it where it is, and it moves when it comes up.
+    /// The deadline heap, with one entry per lease. A renewal does not move the entry; it is
+    /// requeued when it becomes due.
     private(set) var queue = MinHeap<Int64>()
     /// The shard with which the checkpoint in progress continues, and when the one after it is due.
     private var checkpointRound: (shard: Int, next: Microseconds)?
     private(set) var nextCheckpoint: Microseconds = .max
-    /// Leases with a last will, whose time is recorded more often.
+    /// Schedules the more frequent checkpoints of leases with a last will.
     var willCheckpoints: WillCheckpoints = WillCheckpoints()
 
-    /// How often remaining times are recorded.
+    /// The interval between regular checkpoints.
     private var checkpointMicroseconds: Microseconds = 0
-    /// The pause before the next checkpoint. For inherited leases it begins at a second, and doubles.
+    /// The delay before the next checkpoint. For inherited leases, it starts at one second and
+    /// doubles.
     private var checkpointPause: Microseconds = 0
     private var startedAt: Microseconds = 0
 
-    /// Nothing is taken as due before this.
+    /// No lease expires before this time.
     private var pausedUntil: Microseconds = 0
 
     var nextDeadline: Microseconds {
@@ -75,7 +79,7 @@ struct LeaseClock {
         return max(pausedUntil, min(nextDue, nextCheckpoint, willCheckpoints.nextDeadline))
     }
 
-    /// Lets due leases wait: their expiry couldn't be proposed.
+    /// Delays all expiries, because an expiry could not be proposed.
     mutating func pause(until time: Microseconds) { pausedUntil = time }
 
     mutating func start(now: Microseconds, checkpointEvery interval: Microseconds) {
@@ -99,19 +103,20 @@ struct LeaseClock {
         queue.push(deadline, lease)
     }
 
-    /// Has the remaining time of a lease recorded early, unless it is renewed first.
+    /// Schedules an early checkpoint of a lease's remaining TTL, unless it is renewed first.
     mutating func inherit(_ lease: Int64, promisedUntil end: Microseconds) {
         items[lease]?.inheritedEnd = end
         checkpointPause = min(checkpointPause, Self.firstCheckpointMicroseconds)
         nextCheckpoint = min(nextCheckpoint, startedAt + checkpointPause)
     }
 
-    /// The log counts whole seconds.
+    /// One second, because the log records TTLs in whole seconds.
     private static let firstCheckpointMicroseconds: Microseconds = 1_000_000
-    /// How often a lease is looked at that only a waiting renewal keeps.
+    /// How often a lease is rechecked while only a pending renewal keeps it alive.
     private static let heldReviewMicroseconds: Microseconds = 100_000
 
-    /// Keeps a lease until a renewal is decided. If that times out, it counts from its deadline.
+    /// Keeps a lease alive while a renewal is pending. If the renewal times out, the TTL runs from
+    /// its deadline.
     mutating func hold(_ lease: Int64, for receivedAt: Microseconds, until deadline: Microseconds) {
         let shard = LeaseShard.of(lease)
         guard let place = items.shards[shard].index(forKey: lease) else { return }
@@ -121,7 +126,7 @@ struct LeaseClock {
         items.shards[shard].values[place] = item
     }
 
-    /// The renewal that was received at this time is denied.
+    /// Releases the hold of the renewal received at this time, which was denied.
     mutating func release(_ lease: Int64, for receivedAt: Microseconds) {
         items[lease]?.release(for: receivedAt)
     }
@@ -138,24 +143,24 @@ struct LeaseClock {
         if item?.isExpiring ?? false { expiringCount -= 1 }
     }
 
-    /// Entries of ended leases that the queue may hold on top of as many as there are leases.
+    /// The number of obsolete heap entries tolerated in addition to one per live lease.
     private static let sweepSlack = 16
 
-    /// What became of a renewal.
+    /// The result of a renewal.
     enum Renewal: Equatable {
-        /// The lease has its whole time again.
+        /// The lease has its full TTL again.
         case renewed(seconds: Int64)
         /// There is no such lease.
         case gone
-        /// Its expiry is under way, whose outcome decides.
+        /// The lease's expiry is in flight, and its outcome determines the result.
         case isExpiring
-        /// The time that the log says is left must be cleared before.
+        /// The lease's checkpoint must be cleared from the log first.
         case hasCheckpoint
     }
 
-    /// Gives a lease its whole time from now on, for a renewal that was received at `start`.
+    /// Resets a lease's TTL from now, for a renewal that was received at `start`.
     mutating func renew(_ lease: Int64, from start: Microseconds, now: Microseconds) -> Renewal {
-        // The key is hashed once: that is most of what a renewal costs here.
+        // Hash the key only once, because hashing is most of a renewal's cost here.
         let shard = LeaseShard.of(lease)
         guard let place = items.shards[shard].index(forKey: lease) else { return .gone }
         var item = items.shards[shard].values[place]
@@ -178,16 +183,16 @@ struct LeaseClock {
         items[lease]?.hasCheckpoint = isPresent
     }
 
-    /// Whole seconds that are left, as etcd counts them.
+    /// Returns the remaining TTL in whole seconds, rounded down as in etcd.
     func secondsLeft(_ lease: Int64, now: Microseconds) -> Int64? {
         guard let item = items[lease] else { return nil }
         return item.deadline > now ? Int64((item.deadline - now) / 1_000_000) : 0
     }
 
-    /// When a lease ends; nil where this clock doesn't know it.
+    /// Returns a lease's deadline, or nil if the clock does not have the lease.
     func deadline(of lease: Int64) -> Microseconds? { items[lease]?.deadline }
 
-    /// Takes up to `limit` leases whose time is up and marks them.
+    /// Returns up to `limit` expired leases and marks them as expiring.
     mutating func takeDue(now: Microseconds, limit: Int) -> [Int64] {
         guard now >= pausedUntil, expiringCount == 0 else { return [] }
         var due: [Int64] = []
@@ -211,7 +216,7 @@ struct LeaseClock {
         return due
     }
 
-    /// Puts back leases that were taken but not proposed.
+    /// Requeues a lease that `takeDue` returned but whose expiry was not proposed.
     mutating func putBack(_ lease: Int64) {
         guard let item = items[lease] else { return }
         noteEnd(of: item)
@@ -225,8 +230,8 @@ struct LeaseClock {
         queue.push(deadline, lease)
     }
 
-    /// Leases and seconds left, for a checkpoint: whole shards, until there are `limit` leases. Parts of
-    /// a second count in full: the next leader may not take away what a client was promised.
+    /// Returns leases and their remaining TTLs for a checkpoint, taking whole shards until there
+    /// are `limit` leases. TTLs are rounded up, so that the next leader never shortens a lease.
     mutating func takeCheckpoint(
         now: Microseconds, limit: Int
     ) -> [(lease: Int64, secondsLeft: Int64)] {
@@ -243,7 +248,7 @@ struct LeaseClock {
         if checkpointRound == nil {
             checkpointPause = min(2 * checkpointPause, checkpointMicroseconds)
         }
-        // A short lease is over before a regular checkpoint could help.
+        // Skip short leases, which expire before a regular checkpoint could help.
         let wanted: [Int64] = leases.filter { lease in
             guard let item = items[lease] else { return false }
             return item.inheritedEnd != nil
@@ -252,7 +257,7 @@ struct LeaseClock {
         return checkpoint(of: wanted, now: now)
     }
 
-    /// The same for some leases.
+    /// Returns the remaining TTLs of these leases, for a checkpoint.
     func checkpoint(
         of leases: [Int64], now: Microseconds
     ) -> [(lease: Int64, secondsLeft: Int64)] {

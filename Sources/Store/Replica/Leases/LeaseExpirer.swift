@@ -7,13 +7,13 @@ import RaftCore
 /// Invariant: the clock runs only from the apply of this leader's no-op to the end of its term.
 struct LeaseExpirer {
     var clock: LeaseClock = LeaseClock()
-    /// Entries that clear a lease's checkpoint and aren't applied yet, and when the latest renewal that
-    /// waits for one was received.
+    /// For each lease, the unapplied entry that clears its checkpoint, and the arrival time of the
+    /// latest renewal that waits for that entry.
     private var clearing: [Int64: (index: LogIndex, renewal: Microseconds)] = [:]
     /// When the clock started.
     private var startedAt: Microseconds = 0
-    /// When this member applied the beginning of the current term and of the one before. Its own
-    /// start counts as one.
+    /// When this member applied the first entry of the current and of the previous term. The start
+    /// of the process is treated as the start of a term.
     private var termStarts: (previous: Microseconds, current: Microseconds) = (0, 0)
     /// Whether each `LeaseShard` is still to be loaded into the clock; empty when none is.
     private var isUnloaded: [Bool] = []
@@ -30,8 +30,8 @@ struct LeaseExpirer {
 
     mutating func termBegan(now: Microseconds) { termStarts = (termStarts.current, now) }
 
-    /// Keeps a lease while its renewal waits. This member's state may lag, so the permission is
-    /// checked again before the renewal is acknowledged.
+    /// Keeps a lease alive while its renewal is pending. This member's state may lag, so the
+    /// permission is checked again before the renewal is acknowledged.
     mutating func hold(for read: LeaseRead, _ node: borrowing NodeState) {
         guard clock.isRunning,
             (try? node.store.checkRenewal(of: read.lease, by: read.principal)) != nil
@@ -45,7 +45,8 @@ struct LeaseExpirer {
         clearing.removeAll()
     }
 
-    /// The no-op of this term is applied: every lease of older terms is known.
+    /// Starts the clock once this term's no-op is applied, when all leases of earlier terms are
+    /// known.
     mutating func start(_ node: borrowing NodeState) {
         clock.start(now: node.now, checkpointEvery: node.settings.leaseCheckpointMicroseconds)
         startedAt = node.now
@@ -65,7 +66,7 @@ struct LeaseExpirer {
         isUnloaded = []
     }
 
-    /// Gives the clock the leases of a shard that earlier leaders granted. Returns their number.
+    /// Loads a shard's leases from earlier terms into the clock, and returns their number.
     @discardableResult
     mutating func load(shard: Int, _ node: borrowing NodeState) -> Int {
         guard !isUnloaded.isEmpty, isUnloaded[shard] else { return 0 }
@@ -78,8 +79,8 @@ struct LeaseExpirer {
                 deadline: startedAt + microseconds(seconds)
                     + node.settings.raft.electionTimeoutMicroseconds,
                 hasCheckpoint: lease.remainingSeconds > 0)
-            // Each leader starts the lease anew. If they change faster than it runs out, only a
-            // checkpoint can end it.
+            // Each new leader restarts the TTL. If leaders change faster than the TTL, the lease
+            // can expire only with a checkpoint.
             let previousTerm: Microseconds = termStarts.current - termStarts.previous
             if previousTerm < microseconds(seconds) + 2
                 * node.settings.raft.electionTimeoutMicroseconds
@@ -111,7 +112,7 @@ struct LeaseExpirer {
         }
     }
 
-    /// Proposes the end of leases whose time is up, many in one entry.
+    /// Proposes the expiry of due leases, many per entry, and any due checkpoints.
     mutating func expireIfDue(_ node: inout NodeState) {
         guard isActive(node) else { return }
         loadNext(node)
@@ -129,13 +130,13 @@ struct LeaseExpirer {
         let entry = node.makeEntry(
             .leaseExpiry, LeaseExpiry(term: node.core.term, ids: ids).encode()[...])
         guard case .accepted = node.proposeHere(entry) else {
-            // Leadership is being handed over, or too much is uncommitted: a little later.
+            // A leadership transfer is in progress or too much is uncommitted, so retry shortly.
             for lease in ids { clock.putBack(lease) }
             return clock.pause(until: node.now + Self.expiryRetryMicroseconds)
         }
     }
 
-    /// Pause before an expiry that was refused is proposed again.
+    /// The delay before a rejected expiry is proposed again.
     static let expiryRetryMicroseconds: Microseconds = 100_000
 
     private mutating func checkpointLeases(_ node: inout NodeState) {
@@ -148,7 +149,7 @@ struct LeaseExpirer {
         if !due.isEmpty { record(clock.checkpoint(of: due, now: node.now), &node) }
     }
 
-    /// Has the log say what is left of the time of leases.
+    /// Proposes checkpoint entries with the remaining TTLs of leases.
     private mutating func record(
         _ checkpoint: [(lease: Int64, secondsLeft: Int64)], _ node: inout NodeState
     ) {
@@ -164,16 +165,17 @@ struct LeaseExpirer {
                 LeaseCheckpoint.Item(id: $0.lease, remainingSeconds: $0.secondsLeft)
             }
             node.proposeInternal(.leaseCheckpoint, LeaseCheckpoint(items: items).encode())
-            // From now on a renewal must clear it, applied or not.
+            // From now on, a renewal must clear the checkpoint, whether or not it has been applied.
             for item in items { clock.noteCheckpoint(item.id, isPresent: true) }
         }
     }
 
-    /// Another leader would count from the checkpoint: it must go before a renewal counts. Proposes
-    /// the entry that clears it, if that can be done now; true once it is applied.
+    /// Proposes an entry that clears a lease's checkpoint, and returns true once that entry is
+    /// applied. This must precede a renewal, because the next leader would otherwise resume from
+    /// the checkpoint.
     ///
-    /// Then it renews the lease for all that have waited. Otherwise, with a high latency, each of them
-    /// could find a new checkpoint at every try.
+    /// It then renews the lease for all waiting renewals. Otherwise, with high latency, each of
+    /// them could find a new checkpoint at every attempt.
     mutating func clearCheckpoint(for read: LeaseRead, _ node: inout NodeState) -> Bool {
         let lease = read.lease
         if let (index, earlier) = clearing[lease] {
@@ -195,8 +197,8 @@ struct LeaseExpirer {
         return false
     }
 
-    /// The next to end comes first, by the leader's clock. Another member knows no renewals: there it
-    /// is the lease with the least time.
+    /// The sort key that orders leases by expiry on the leader's clock. Followers do not see
+    /// renewals, so they order leases by granted TTL.
     var expiryOrder: @Sendable (LeaseInfo) -> Microseconds {
         { [items = clock.items] lease in
             items[lease.id]?.deadline ?? Microseconds(lease.grantedSeconds) * 1_000_000

@@ -2,29 +2,29 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// A lease call of a client of this member that another one has to answer.
+/// A client's lease request that this member has forwarded to the leader.
 struct PendingLeaseCall {
     var read: LeaseRead
-    /// The leader's answer, until its index is applied here.
+    /// The leader's response, held until this member has applied its index.
     var answer: PeerMessage.LeaseAnswer.Outcome?
 }
 
 /// Lease renewals and TTL queries: served on the leader, forwarded by a follower.
 ///
-/// A renewal is acknowledged only after a leadership round that began after it came: a leader that
-/// was deposed without knowing must not promise time that its successor doesn't grant. It also waits
-/// for earlier entries, which may end the lease. The lease does not expire meanwhile.
+/// A renewal is acknowledged only after a read round that began after it arrived, because a deposed
+/// leader must not promise time that its successor does not grant. It also waits for earlier
+/// entries, which may revoke the lease. The lease does not expire meanwhile.
 struct LeaseManager {
     var expirer: LeaseExpirer = LeaseExpirer()
-    /// By context, which begins at random, so that an answer meant for an earlier life of this
-    /// member is none for this one.
+    /// The forwarded requests, by context. Contexts start at a random number, so that a response to
+    /// an earlier process of this member matches no request.
     private var leaseCalls: WaitingCalls<PendingLeaseCall>
-    /// Contexts of answered calls, by the index that must be applied here first.
+    /// The contexts of requests with a response, keyed by the index that must be applied first.
     private var answeredLeaseCalls = MinHeap<UInt64>()
 
     init(firstContext: UInt64) { leaseCalls = WaitingCalls(firstNumber: firstContext) }
 
-    /// Requests that wait for the leader's response.
+    /// The number of requests that wait for the leader's response.
     var pendingCount: Int { leaseCalls.count }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
@@ -60,7 +60,7 @@ struct LeaseManager {
         if node.core.isLeader { receive(read, node, &reads) } else { forward(read, &node) }
     }
 
-    /// A lease call has reached the leader.
+    /// Queues a lease request on the leader for a read round.
     private mutating func receive(
         _ read: LeaseRead, _ node: borrowing NodeState, _ reads: inout ReadPath
     ) {
@@ -68,7 +68,7 @@ struct LeaseManager {
         reads.pending.add(read)
     }
 
-    /// Sends a lease call of this member's client to the leader, now or once there is one.
+    /// Forwards a client's lease request to the leader, now or once there is one.
     private mutating func forward(_ read: LeaseRead, _ node: inout NodeState) {
         send(
             read, context: leaseCalls.add(PendingLeaseCall(read: read), deadline: read.deadline),
@@ -77,7 +77,8 @@ struct LeaseManager {
 
     private func send(_ read: LeaseRead, context: UInt64, _ node: inout NodeState) {
         guard let leader = node.core.leader, node.canForward else { return }
-        // The leader may ask for users before this member has heard of it.
+        // Always send the user, because the leader may have enabled authentication before this
+        // member has.
         let knowsUsers = node.peerProfiles[leader]?.abilities.contains(.knowsUsers) ?? false
         let call = PeerMessage.LeaseCall(
             context: context, purpose: read.purpose, lease: read.lease,
@@ -85,8 +86,7 @@ struct LeaseManager {
         node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.leaseCall(call))))
     }
 
-    /// Another member leads, or this one does. Renewals and queries may be repeated: nothing
-    /// depends on how often they arrive.
+    /// Resends the pending requests after a leader change. Renewals and queries are idempotent.
     mutating func resendPending(_ node: inout NodeState, _ reads: inout ReadPath) {
         for context in leaseCalls.numbers {
             guard let pending = leaseCalls[context], pending.answer == nil else { continue }
@@ -115,7 +115,7 @@ struct LeaseManager {
                 receivedAt: node.now, deadline: node.ownDeadline), node, &reads)
     }
 
-    /// This member led when the call came, and has applied all that was committed then.
+    /// Serves a request once its read round is confirmed and the read index is applied.
     mutating func roundConfirmed(
         _ read: LeaseRead, _ node: inout NodeState, _ reads: inout ReadPath
     ) {
@@ -166,7 +166,7 @@ struct LeaseManager {
     private mutating func query(
         _ read: LeaseRead, _ node: inout NodeState, _ reads: inout ReadPath
     ) {
-        // The outcome of an expiry under way decides.
+        // Wait for the outcome of an expiry that is in flight.
         guard !expirer.clock.isExpiring(read.lease) else {
             return reads.pending.putAside(read, node)
         }
@@ -211,7 +211,7 @@ struct LeaseManager {
             answeredLeaseCalls.push(index, answer.context)
             serveApplied(&node)
         case .notLeader:
-            break  // Asked again when a leader is known.
+            break  // The request is resent once a leader is known.
         }
     }
 
@@ -236,7 +236,7 @@ struct LeaseManager {
         case .alive(let secondsLeft, let granted, _): alive = (secondsLeft, granted)
         case .gone: alive = nil
         case .refused(let error): return node.fail(request, error, detail: "")
-        case .notLeader: preconditionFailure("the leader is asked again, and the client waits")
+        case .notLeader: preconditionFailure("a notLeader response must be retried")
         }
         var message: [UInt8] = []
         switch read.purpose {
@@ -270,7 +270,7 @@ struct LeaseManager {
     func failTimedOut(_ request: RequestID, _ node: inout NodeState) {
         node.fail(
             request, node.core.leader == nil ? .noLeader : .timeout,
-            detail: "the leader didn't answer the lease call in time")
+            detail: "the leader did not respond to the lease request in time")
     }
 
     mutating func respondLeases(

@@ -2,11 +2,11 @@ import Bounds
 import KVCore
 import RaftCore
 
-/// Plans the checkpoints of leases with a last will. A will is to run on time, so a change of
-/// leaders may add only a twentieth of the shortest such TTL, or a second.
+/// Schedules the checkpoints of leases with a last will. A last will must run on time, so a leader
+/// change may add only a twentieth of the shortest such TTL, or one second.
 ///
-/// A round visits these leases shard by shard, in steps, when a checkpoint is due or the wills have
-/// changed.
+/// A round visits these leases shard by shard, in steps, when a checkpoint is due or the last wills
+/// have changed.
 struct WillCheckpoints {
     private struct Round {
         let startedAt: Microseconds
@@ -23,7 +23,8 @@ struct WillCheckpoints {
     private var nextStep: Microseconds = .max
     /// `.max` while there are no wills.
     private var nextCheckpoint: Microseconds = .max
-    /// The size of all wills when the last round began: another size means other wills.
+    /// The total size of the last wills when the last round began. A different size indicates a
+    /// change.
     private var plannedBytes: UInt64 = 0
 
     var nextDeadline: Microseconds { round == nil ? nextCheckpoint : nextStep }

@@ -3,7 +3,7 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// Puts peer messages into frames and reads them back, checking everything.
+/// Encodes peer messages as frames, and decodes and validates them.
 package enum PeerCodec {
     private enum Tag: UInt8 {
         case preVoteRequest = 1
@@ -31,9 +31,9 @@ package enum PeerCodec {
         case steppedDown = 43
     }
 
-    // MARK: - Writing
+    // MARK: - Encoding
 
-    /// Room for any message of consensus without its entries.
+    /// The capacity needed for any Raft message without its entries.
     private static let smallMessageBytes = 64
 
     package static func encode(_ message: PeerMessage) -> [UInt8] {
@@ -173,7 +173,7 @@ package enum PeerCodec {
     private static func encode(
         _ append: Message.Append, _ entryBytes: [[UInt8]], into frame: inout [UInt8]
     ) {
-        precondition(append.entries.count == entryBytes.count, "an entry travels with its bytes")
+        precondition(append.entries.count == entryBytes.count, "each entry must have a payload")
         frame.append(littleEndian: append.previous.index)
         frame.append(littleEndian: append.previous.term)
         frame.append(littleEndian: append.previous.chain)
@@ -203,7 +203,7 @@ package enum PeerCodec {
         }
     }
 
-    // MARK: - Reading
+    // MARK: - Decoding
 
     package static func decode(
         _ frame: [UInt8], from sender: MemberID, to receiver: MemberID
@@ -213,7 +213,7 @@ package enum PeerCodec {
                 try decode(&reader, from: sender, to: receiver)
             }
         } catch {
-            throw PeerFault(reason: "a message is unreadable: \(error.reason)")
+            throw PeerFault(reason: "cannot decode a peer message: \(error.reason)")
         }
     }
 
@@ -222,7 +222,7 @@ package enum PeerCodec {
     ) throws(MalformedBytes) -> PeerMessage {
         let number = try reader.integer(UInt8.self)
         guard let tag = Tag(rawValue: number) else {
-            throw MalformedBytes("its type \(number) is unknown")
+            throw MalformedBytes("unknown message type \(number)")
         }
         switch tag {
         case .forward:
@@ -250,7 +250,7 @@ package enum PeerCodec {
             guard
                 let purpose = PeerMessage.LeaseCall.Purpose(
                     rawValue: try reader.integer(UInt8.self))
-            else { throw MalformedBytes("unknown lease call") }
+            else { throw MalformedBytes("unknown kind of lease request") }
             var call = PeerMessage.LeaseCall(
                 context: context, purpose: purpose, lease: try reader.integer(Int64.self))
             if tag == .leaseCallByUser {
@@ -265,7 +265,7 @@ package enum PeerCodec {
                 try reader.integer(UInt64.self), try reader.integer(UInt64.self)
             )
             guard let kind = MembershipChange.Kind(rawValue: try reader.integer()) else {
-                throw MalformedBytes("unknown change of the membership")
+                throw MalformedBytes("unknown kind of membership change")
             }
             return .memberCall(
                 .init(
@@ -306,7 +306,7 @@ package enum PeerCodec {
             return .init(
                 context: context,
                 outcome: .refused(EtcdError(code: code, message: try reader.string())))
-        case let other: throw MalformedBytes("unknown lease answer \(other)")
+        case let other: throw MalformedBytes("unknown lease response \(other)")
         }
     }
 
@@ -338,7 +338,7 @@ package enum PeerCodec {
         case .forward, .forwardRefused, .forwardRefusedWithReason, .leaseCall, .leaseCallByUser,
             .leaseAnswer,
             .memberCall, .memberRefused, .stateWanted, .placement, .leaderHold, .steppedDown:
-            preconditionFailure("these are decoded before")
+            preconditionFailure("only Raft messages have a body")
         }
     }
 
@@ -391,17 +391,17 @@ package enum PeerCodec {
         return .init(sequences: sequences, reason: reason)
     }
 
-    /// The configuration that an entry carries, if it carries one.
+    /// Returns the configuration in an entry, or nil if it is another kind of entry.
     static func configuration(in bytes: [UInt8]) throws(MalformedBytes) -> Configuration? {
         let envelope: Envelope
         do throws(EnvelopeError) {
             envelope = try Envelope(decoding: bytes)
         } catch {
-            throw MalformedBytes("an entry is unreadable: \(error)")
+            throw MalformedBytes("cannot decode an entry: \(error)")
         }
         guard envelope.kind == .configuration else { return nil }
         guard let record = MembershipRecord.decode(envelope.body) else {
-            throw MalformedBytes("a configuration entry is unreadable")
+            throw MalformedBytes("cannot decode a configuration entry")
         }
         return record.configuration
     }
@@ -425,8 +425,7 @@ package enum PeerCodec {
 }
 
 extension MembershipRecord {
-    /// The part of the record that consensus is about. A member that is staging receives the log
-    /// like a learner until it is given its vote.
+    /// The record as a Raft configuration. A staging member is a learner until it is promoted.
     var configuration: Configuration {
         Configuration(
             voters: members.filter { $0.role == .voter }.map(\.id),
@@ -439,11 +438,13 @@ extension [UInt8] {
 }
 
 extension ByteReader {
-    /// An index or a term. None comes near the end of its range, and counting on from one that was
-    /// read must not overflow.
+    /// Reads an index or a term. It rejects values above 2⁶², which never occur, so that
+    /// incrementing one cannot overflow.
     fileprivate mutating func number() throws(MalformedBytes) -> UInt64 {
         let number = try integer(UInt64.self)
-        guard number <= 1 << 62 else { throw MalformedBytes("\(number) is no index or term") }
+        guard number <= 1 << 62 else {
+            throw MalformedBytes("\(number) is not a valid index or term")
+        }
         return number
     }
 
@@ -451,7 +452,7 @@ extension ByteReader {
         switch try integer(UInt8.self) {
         case 0: return false
         case 1: return true
-        case let other: throw MalformedBytes("\(other) is neither true nor false")
+        case let other: throw MalformedBytes("\(other) is not a valid boolean")
         }
     }
 }

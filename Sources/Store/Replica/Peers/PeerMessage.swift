@@ -2,33 +2,33 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// What members send one another over the main link, one frame each.
+/// A message between members on the main link, encoded as one frame.
 ///
-/// The layout is little-endian and belongs to the peer protocol version in the hello: a tag byte,
-/// then the fields in the order of the cases below.
+/// The layout is part of the peer protocol version in the hello: a tag byte, then the fields in the
+/// order of the cases below, little-endian.
 package enum PeerMessage: Equatable, Sendable {
-    /// A message of the consensus; an append's entries travel with their bytes.
+    /// A Raft message, with the payloads of an append's entries.
     case raft(Message, entryBytes: [[UInt8]])
-    /// Writes for the leader of this term to propose; it must not lead another one.
+    /// Writes for the leader to propose, but only in this term.
     case forward(term: Term, envelopes: [[UInt8]])
-    /// Forwarded writes that were not proposed: they may be sent elsewhere.
+    /// Forwarded writes that were not proposed, and may be retried.
     case forwardRefused(ForwardRefusal)
-    /// Renew or look at leases.
+    /// A lease renewal or TTL query for the leader.
     case leaseCall(LeaseCall)
-    /// The answer to a lease call.
+    /// The response to a lease request.
     case leaseAnswer(LeaseAnswer)
 
-    /// Change the membership: the leader works out what that comes to. Only for peers that are able
-    /// to (`PeerAbilities.changesMembers`).
+    /// A membership request, from which the leader computes the new configuration. Sent only to
+    /// peers with `PeerAbilities.changesMembers`.
     case memberCall(MemberCall)
-    /// A change wasn't made, and why.
+    /// The error with which the leader rejected a membership request.
     case memberRefused(sequence: UInt64, code: UInt8, message: String)
 
-    /// Send a snapshot of this entry or a later one: the sender's own state is of no use.
+    /// Requests a snapshot at this index or later, because the sender's own state is corrupt.
     case stateWanted(from: LogIndex)
 
-    /// The sender's zone and priority, and whether it is fit to lead now. Only for peers with
-    /// `PeerAbilities.knowsPlacement`, like the next.
+    /// The sender's zone and priority, and whether it is fit to lead now. Like `leaderHold`, it is
+    /// sent only to peers with `PeerAbilities.knowsPlacement`.
     case placement(MemberPlacement, canLead: Bool)
     /// An operator has chosen the receiver to lead this term, whatever its priority.
     case leaderHold(Term)
@@ -36,10 +36,10 @@ package enum PeerMessage: Equatable, Sendable {
     case steppedDown(Term)
 
     package struct ForwardRefusal: Equatable, Sendable {
-        /// The writes, by sequence.
+        /// The sequence numbers of the rejected writes.
         package var sequences: [UInt64]
-        /// The term they were meant for, and whether the leader's disk is full, so that nobody will take
-        /// them soon. Nil for peers that don't follow the rules of version 2.
+        /// The term that the writes were forwarded for, and whether the leader's disk is full, in
+        /// which case a retry would not help. Nil for peers that do not support cluster version 2.
         package var reason: Reason?
 
         package init(sequences: [UInt64], reason: Reason?) {
@@ -73,7 +73,7 @@ package enum PeerMessage: Equatable, Sendable {
         package var context: UInt64
         package var purpose: Purpose
         package var lease: Int64
-        /// Who calls; nil for a leader that knows no users.
+        /// The client's user, or nil if the leader does not support authentication.
         package var principal: Principal?
 
         package init(
@@ -88,13 +88,13 @@ package enum PeerMessage: Equatable, Sendable {
 
     package struct LeaseAnswer: Equatable, Sendable {
         package enum Outcome: Equatable, Sendable {
-            /// Seconds left, out of the seconds granted; true once `index` is applied.
+            /// The remaining and the granted TTL, valid once `index` is applied.
             case alive(secondsLeft: Int64, granted: Int64, index: LogIndex)
             /// There is no such lease once `index` is applied.
             case gone(index: LogIndex)
-            /// The member asked doesn't lead.
+            /// The recipient of the request is not the leader.
             case notLeader
-            /// The caller may not.
+            /// The caller lacks permission.
             case refused(EtcdError)
         }
         package var context: UInt64
@@ -102,42 +102,42 @@ package enum PeerMessage: Equatable, Sendable {
     }
 }
 
-/// What a member understands beyond what the first release did.
+/// The features that a member supports beyond those of the first release.
 public struct PeerAbilities: OptionSet, Equatable, Sendable {
-    /// A bit for each, as in the answer to a hello.
+    /// One bit per feature, as sent in the response to a hello.
     public let rawValue: UInt32
 
-    /// The abilities of these bits, known here or not.
+    /// Creates a set from its bits, including any that this release does not know.
     public init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// It changes the membership for others.
+    /// The member accepts forwarded membership requests.
     public static let changesMembers = PeerAbilities(rawValue: 1)
-    /// It follows rules of version 2, and hears why a write was refused.
+    /// The member supports cluster version 2, and rejections of forwarded writes with a reason.
     public static let followsRules = PeerAbilities(rawValue: 2)
-    /// It sends questions for the length of a round trip back.
+    /// The member responds to echo requests, which measure the round-trip time.
     public static let echoes = PeerAbilities(rawValue: 4)
-    /// It follows rules of version 3: it knows users and roles.
+    /// The member supports cluster version 3: users and roles.
     public static let knowsUsers = PeerAbilities(rawValue: 8)
-    /// It follows rules of version 4: it remembers changes, and knows last wills.
+    /// The member supports cluster version 4: the change history and last wills.
     public static let remembers = PeerAbilities(rawValue: 16)
-    /// It supports cluster version 5.
+    /// The member supports cluster version 5.
     public static let checksIndirectPermissions = PeerAbilities(rawValue: 32)
-    /// It supports cluster version 6.
+    /// The member supports cluster version 6.
     public static let purgesAndValidatesDocuments = PeerAbilities(rawValue: 64)
-    /// It understands zones and leader priorities.
+    /// The member supports zones and leader priorities.
     public static let knowsPlacement: PeerAbilities = PeerAbilities(rawValue: 128)
-    /// It supports cluster version 7.
+    /// The member supports cluster version 7.
     public static let revokesTokens: PeerAbilities = PeerAbilities(rawValue: 256)
-    /// It takes a leader's notice of stepping down as evidence.
+    /// The member campaigns immediately when its leader announces that it has stepped down.
     public static let hearsStepDown: PeerAbilities = PeerAbilities(rawValue: 512)
-    /// All that this version is able to.
+    /// All features of this release.
     public static let all: PeerAbilities = [
         .changesMembers, .followsRules, .echoes, .knowsUsers, .remembers,
         .checksIndirectPermissions, .purgesAndValidatesDocuments, .knowsPlacement, .revokesTokens,
         .hearsStepDown,
     ]
 
-    /// The newest version of the cluster's rules that it follows.
+    /// The highest cluster version that the member supports.
     public var rulesVersion: UInt32 {
         if contains(.revokesTokens) { return ClusterRules.versionWithTokenRevocation }
         if contains(.purgesAndValidatesDocuments) {
@@ -152,20 +152,20 @@ public struct PeerAbilities: OptionSet, Equatable, Sendable {
     }
 }
 
-/// Why a frame is none of ours. The link it came over is closed.
+/// A protocol violation in a peer's frame. The link that carried it is closed.
 public struct PeerFault: Error, Equatable, Sendable {
-    /// What is wrong with it.
+    /// A description of the violation.
     public var reason: String
 }
 
 extension EntryMetadata {
-    /// What consensus knows of an entry.
+    /// Creates the metadata of an entry from its term and payload.
     package init(term: Term, bytes: [UInt8]) {
         self.init(term: term, digest: entryDigest(bytes), byteCount: UInt32(bytes.count))
     }
 }
 
-/// Digest of an entry's bytes for the hash chain.
+/// Returns the digest of an entry's payload, for the hash chain.
 package func entryDigest(_ bytes: [UInt8]) -> UInt64 {
     var hasher = RollingHash()
     bytes.withUnsafeBytes { hasher.combine($0) }

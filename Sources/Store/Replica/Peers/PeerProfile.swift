@@ -1,16 +1,16 @@
-/// What a member says of itself when another one connects to it.
+/// The features and quota that a member reports when a peer connects to it.
 public struct PeerProfile: Equatable, Sendable {
-    /// What it understands.
+    /// The features that the member supports.
     public var abilities: PeerAbilities
-    /// The quota it was started with; nil if it doesn't say.
+    /// The member's configured quota, or nil if it does not report one.
     public var quotaBytes: UInt64?
 
-    /// A profile of these parts.
+    /// Creates a profile.
     public init(abilities: PeerAbilities, quotaBytes: UInt64?) {
         self.abilities = abilities
         self.quotaBytes = quotaBytes
     }
 
-    /// What `00d0c9c` says, which is nothing.
+    /// The profile of the first release (`00d0c9c`), which reports nothing.
     public static let first = PeerProfile(abilities: [], quotaBytes: nil)
 }

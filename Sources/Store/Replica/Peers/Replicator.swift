@@ -1,7 +1,7 @@
 import DurableLog
 import RaftCore
 
-/// Joins Raft's entry metadata with the entries' bytes, on their way to the disk and to peers.
+/// Combines Raft's entry metadata with the payloads, and sends them to the disk and to peers.
 ///
 /// Invariant: a message that depends on a write is sent only after that write is durable.
 struct Replicator {
@@ -15,11 +15,11 @@ struct Replicator {
         }
     }
 
-    /// Messages that wait for a write, by its token.
+    /// The messages that wait for a write, with that write's token.
     private var waitingForDisk: [(token: UInt64, messages: [Message])] = []
-    /// Entry bytes that came with the append being handled.
+    /// The payloads of the append being handled.
     var received: (first: LogIndex, bytes: [[UInt8]])?
-    /// Entries read back for a lagging peer.
+    /// The payloads read from disk for a lagging peer.
     private var readBack: (peer: MemberID, first: LogIndex, bytes: [[UInt8]])?
     /// The append that was encoded last, and its frame.
     private var lastAppend: SentAppend?
@@ -54,7 +54,8 @@ struct Replicator {
             append.entries.reserveCapacity(range.count)
             for index in range {
                 guard let bytes = node.tail[index] else {
-                    preconditionFailure("entry \(index) goes to disk, but its bytes are gone")
+                    preconditionFailure(
+                        "the payload of entry \(index) was evicted before it was written")
                 }
                 snapshots.noteLogged(byteCount: bytes.count)
                 append.entries.append(
@@ -67,8 +68,8 @@ struct Replicator {
         node.log.append(append, token: persist.token, commitIndex: node.core.commitIndex)
     }
 
-    /// Takes those of a follower's entries that go to disk into the tail, where a leader's own are
-    /// already.
+    /// Adds the received payloads that a follower is about to write to the tail. A leader's own
+    /// entries are already there.
     private mutating func keepReceived(_ range: ClosedRange<LogIndex>, _ node: inout NodeState) {
         guard let received, !received.bytes.isEmpty else { return }
         let last = received.first + LogIndex(received.bytes.count) - 1
@@ -95,13 +96,14 @@ struct Replicator {
         node.effects.append(.sendPeer(to: message.to, frame: frame))
     }
 
-    /// The bytes of a message, or nil if entries of it were compacted since it was thought of: the
-    /// peer will say so. Followers that keep up get the same entries, which are encoded once.
+    /// Encodes a message, or returns nil if its entries have since been compacted; the peer then
+    /// rejects a later append. Up-to-date followers get the same entries, so those are encoded only
+    /// once.
     private mutating func frame(of message: Message, _ node: borrowing NodeState) -> [UInt8]? {
         guard case .append(let append) = message.body, !append.entries.isEmpty else {
             return PeerCodec.encode(.raft(message, entryBytes: []))
         }
-        // Not bound by `if let`, which would copy it.
+        // Avoid `if let`, which would copy the append.
         if lastAppend?.says(append, in: message.term) == true { return lastAppend?.frame }
         var entryBytes: [[UInt8]] = []
         entryBytes.reserveCapacity(append.entries.count)

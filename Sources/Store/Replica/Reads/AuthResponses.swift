@@ -1,9 +1,9 @@
 import EtcdWire
 import KVCore
 
-/// What a call has to do with users and roles.
+/// The kinds of requests about users and roles.
 public enum AuthCall: Equatable, Sendable {
-    /// Change them: the body is an `AuthEntry`.
+    /// Changes users or roles. The body is an `AuthEntry`.
     case change
     /// Auth.AuthStatus.
     case status
@@ -15,10 +15,10 @@ public enum AuthCall: Equatable, Sendable {
     case role
     /// Auth.RoleList.
     case roles
-    /// A user's password, for checking what somebody takes for it: the body is the name, the answer a
-    /// `PasswordRecord`. For the shell alone.
+    /// Returns a user's `PasswordRecord`, so that the shell can verify a login. The body is the
+    /// user's name. Clients cannot send this request.
     case password
-    /// Whether the caller may change users and roles; the answer is an empty message.
+    /// Checks that the caller may change users and roles. The response is empty.
     case permission
 }
 
@@ -38,7 +38,7 @@ extension NodeState {
     ) throws(EtcdError) -> [UInt8] {
         var message = header()
         switch call {
-        case .change: preconditionFailure("changes are proposed")
+        case .change: preconditionFailure("an auth change must be proposed, not served")
         case .permission:
             try store.checkRoot(principal)
             return []
@@ -75,7 +75,8 @@ extension NodeState {
         return message
     }
 
-    /// Why a caller isn't answered from what this member has; nil if they are.
+    /// Returns the error that denies a caller according to this member's state, or nil if the
+    /// caller is allowed.
     func refusal(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
         do throws(EtcdError) {
             try needsRoot ? store.checkRoot(principal) : store.checkUser(principal)

@@ -1,13 +1,13 @@
 import EtcdWire
 import KVCore
 
-/// What a call has to do with what the store remembers.
+/// The requests of Martlet's `Memory` service: change history, confirmed commits and last wills.
 public enum MemoryCall: Equatable, Sendable {
     /// Memory.History.
     case history
     /// Memory.Wills.
     case wills
-    /// Memory.Provisional.
+    /// Memory.Provisional, which makes a confirmed commit.
     case provisional
     /// Memory.Will.
     case will
@@ -16,7 +16,7 @@ public enum MemoryCall: Equatable, Sendable {
     /// Memory.Purge.
     case purge
 
-    /// The entry that it becomes; nil for one that only reads.
+    /// The kind of entry that the request creates, or nil if it only reads.
     var entry: EntryKind? {
         switch self {
         case .history, .wills, .changes: nil

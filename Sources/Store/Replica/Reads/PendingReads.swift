@@ -3,7 +3,7 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// A read that waits until this member has caught up with the moment it came.
+/// A read that waits until this member has applied everything that was committed when it arrived.
 struct PendingRead {
     enum Kind {
         case range(Shared<RangeRequest>)
@@ -15,34 +15,34 @@ struct PendingRead {
         case barrier
         case auth(AuthCall, body: [UInt8])
         case memory(MemoryCall, body: [UInt8])
-        /// A call of any kind that is let in or refused by present state.
+        /// A request of any kind that must be authorized against up-to-date state.
         case call(Shared<ClientRequest>)
         /// The next watch on this stream, which this member's own state denied.
         case watch(WatchStreamID)
-        /// A lease call this member answers as leader.
+        /// A lease request that this member serves as the leader.
         case lease(LeaseRead)
     }
-    /// The client's call; nil for a lease call that another member has forwarded.
+    /// The client's request, or nil for a watch or for a lease request that a peer has forwarded.
     var request: RequestID?
     var kind: Kind
-    /// Who calls.
+    /// The authenticated user, if any.
     var principal: Principal?
     var client: ClientID = 0
 }
 
-/// A value too large to be copied at each step of its way.
+/// A box for a value that is too large to copy at each step.
 final class Shared<Value> {
     let value: Value
 
     init(_ value: consuming Value) { self.value = value }
 }
 
-/// A lease call on its way through a leadership round.
+/// A lease request that waits for a read round.
 struct LeaseRead {
-    /// Who waits for the answer.
+    /// The recipient of the response.
     enum Caller {
         case client(RequestID, wantsKeys: Bool)
-        /// The member that forwarded the call, under a context of its own.
+        /// The member that forwarded the request, with its context for it.
         case member(MemberID, context: UInt64)
     }
     var purpose: PeerMessage.LeaseCall.Purpose
@@ -52,66 +52,68 @@ struct LeaseRead {
     var receivedAt: Microseconds
     var deadline: CallDeadline
 
-    /// The client's call, if this member has it from a client.
+    /// The request's ID, if a client sent it directly to this member.
     var request: RequestID? {
         guard case .client(let request, _) = caller else { return nil }
         return request
     }
 }
 
-/// Reads in the three stages they go through: not asked for yet, asked for under a context, and
-/// confirmed for an index. Lease calls may be put aside before the first, or wait for an
-/// entry after the last.
+/// Reads in their three stages: waiting for a read index request, requested under a context, and
+/// confirmed for an index. Lease requests may also be deferred before the first stage, or wait for
+/// an entry after the last.
 struct PendingReads {
     private struct Question {
         var context: UInt64
         var reads: [UInt64]
     }
     private struct Confirmation {
-        /// Must be applied before the reads are served.
+        /// The index that must be applied before the reads are served.
         var index: LogIndex
         var time: Microseconds
         var reads: [UInt64]
     }
     private var calls = WaitingCalls<PendingRead>(firstNumber: 1)
-    /// The numbers of clients' reads, lease calls excepted.
+    /// The number of each client read, by request ID. Lease requests are not included.
     private var numbers = NumberedRing<UInt64>(firstNumber: 1)
-    // Reads by number; one that was given up is passed over when its turn comes.
+    // These hold read numbers. A cancelled read is skipped when its turn comes.
     private(set) var fresh: [UInt64] = []
     private var putAside: [UInt64] = []
     private var asked: [Question] = []
     private var refused: [UInt64] = []
     private var confirmed: [Confirmation] = []
-    /// Confirmed lease calls, by the index that must be applied before they are served again.
+    /// The confirmed lease requests, keyed by the index that must be applied before they are
+    /// retried.
     private var awaitingApply: MinHeap<UInt64> = MinHeap()
-    /// What is taken out now, from `nextReady` on.
+    /// The reads that are being served, from `nextReady` on.
     private var ready: [UInt64] = []
     private var nextReady = 0
-    /// When it was known that they may be served once enough is applied.
+    /// When the round of the reads in `ready` was confirmed.
     private(set) var readySince: Microseconds = 0
     /// The deadline of the read that `popReady` returned last.
     private(set) var readyDeadline: CallDeadline = CallDeadline(time: 0, isClients: false)
     private var nextContext: UInt64
-    /// When unanswered questions are asked again, for a message may be lost.
+    /// When to retry the read index requests without a response, because a message may have been
+    /// lost.
     private var retryAt: Microseconds = .max
-    /// Whether a question is due even without fresh reads.
+    /// Whether a read index request is due even without new reads.
     private var needsRetry = false
-    /// When refused questions are asked again.
+    /// When to retry the rejected read index requests.
     private var refusedRetryAt: Microseconds = .max
     private var refusalPause = Self.firstRefusalPauseMicroseconds
 
-    /// Pause before an unanswered question is asked again.
+    /// The delay before a read index request without a response is retried.
     static let retryMicroseconds: Microseconds = 500_000
-    /// Pause after the first refusal of a leader; each further one doubles it, up to the pause
-    /// after no answer at all. A leader that stepped down can't confirm in its term again, and one
-    /// that has too many questions isn't helped by more of them.
+    /// The backoff after a leader's first rejection. It doubles up to `retryMicroseconds`. Fast
+    /// retries would not help: a leader that stepped down cannot confirm reads in its term, and an
+    /// overloaded one would only get more load.
     static let firstRefusalPauseMicroseconds: Microseconds = 20_000
 
-    /// - Parameter firstContext: random, so that an answer meant for an earlier life of this
-    ///   member is none for this one.
+    /// - Parameter firstContext: A random number, so that a response to an earlier process of this
+    ///   member matches no request.
     init(firstContext: UInt64) { nextContext = firstContext }
 
-    /// Reads that wait.
+    /// The number of pending reads.
     var count: Int { calls.count }
 
     mutating func add(
@@ -133,7 +135,7 @@ struct PendingReads {
             deadline: node.deadline(of: request))
     }
 
-    /// Takes in a watch whose rights are in doubt.
+    /// Adds a watch that this member's possibly stale state has denied.
     mutating func add(
         watchOn stream: WatchStreamID, by principal: Principal?, deadline: CallDeadline
     ) {
@@ -141,34 +143,35 @@ struct PendingReads {
         fresh.append(calls.add(read, deadline: deadline))
     }
 
-    /// Takes in a lease call. Those are never cancelled.
+    /// Adds a lease request. Lease requests are never cancelled.
     mutating func add(_ lease: LeaseRead) {
         let call = PendingRead(request: lease.request, kind: .lease(lease))
         fresh.append(calls.add(call, deadline: lease.deadline))
     }
 
-    /// Takes in a lease call that isn't asked for before `resume`.
+    /// Adds a lease request that waits for `resume` before it joins a round.
     mutating func putAside(_ lease: LeaseRead) {
         add(lease)
         putAside.append(fresh.removeLast())
     }
 
-    /// Takes back a confirmed lease call whose outcome depends on an entry of this leader's log. It needs
-    /// no second round unless the leader changes: with a long round trip, that would outlast the request.
+    /// Defers a confirmed lease request whose outcome depends on an entry in this leader's log. It
+    /// needs no second round unless the leader changes: with a long round trip, that would outlast
+    /// the request.
     mutating func putAside(_ lease: LeaseRead, _ node: borrowing NodeState) {
         guard node.core.lastIndex > node.store.appliedIndex else { return putAside(lease) }
         add(lease)
         awaitingApply.push(node.core.lastIndex, fresh.removeLast())
     }
 
-    /// What was put aside may be asked for.
+    /// Lets the deferred lease requests join the next round.
     mutating func resume() {
         guard !putAside.isEmpty else { return }
         fresh += putAside
         putAside.removeAll()
     }
 
-    /// Forgets a read whose client no longer waits, if it is one of these.
+    /// Removes a read that its client has cancelled, if it is pending.
     mutating func cancel(_ request: RequestID) {
         guard let number = numbers.remove(request) else { return }
         _ = calls.remove(number)
@@ -176,14 +179,14 @@ struct PendingReads {
         forgetRemoved(&refused)
     }
 
-    /// While nobody can be asked, reads come and go here: those that went mustn't pile up.
+    /// Sweeps out cancelled reads, which would otherwise accumulate while there is no leader.
     private func forgetRemoved(_ reads: inout [UInt64]) {
         guard reads.count > 2 * calls.count + 64 else { return }
         Bound.cancelledReadsSwept.reached()
         reads.removeAll { calls[$0] == nil }
     }
 
-    /// Puts all fresh reads under one context, if there are any.
+    /// Assigns one context to all new reads, or returns nil if no request is due.
     mutating func issue(now: Microseconds) -> (context: UInt64, reads: Int)? {
         guard !fresh.isEmpty || needsRetry else { return nil }
         needsRetry = false
@@ -196,7 +199,7 @@ struct PendingReads {
         return (context, count)
     }
 
-    /// An answer also confirms all earlier questions: their reads arrived before it was asked for.
+    /// Confirms a request and all earlier ones, whose reads also arrived before it was sent.
     mutating func confirm(context: UInt64, index: LogIndex, now: Microseconds) {
         guard let position = position(of: context) else { return }
         for _ in 0...position {
@@ -205,8 +208,8 @@ struct PendingReads {
         refusalPause = Self.firstRefusalPauseMicroseconds
     }
 
-    /// Whoever was asked doesn't lead or has too much to do; it is asked again later, and at once
-    /// when another leader is known.
+    /// Handles a rejection by a member that is not the leader or is overloaded. The reads are
+    /// retried after a backoff, or immediately when another leader is known.
     mutating func fail(context: UInt64, now: Microseconds) {
         guard let position = position(of: context) else { return }
         refused += takeQuestion(at: position)
@@ -216,7 +219,7 @@ struct PendingReads {
     }
 
     private func position(of context: UInt64) -> Int? {
-        // Answers come in the order of the questions, so that this ends at the first.
+        // Responses usually arrive in request order, so the search stops at the first element.
         asked.firstIndex { $0.context == context }
     }
 
@@ -226,7 +229,7 @@ struct PendingReads {
         return reads
     }
 
-    /// Asks everything unanswered again: the leader or the link to it changed.
+    /// Retries all unconfirmed reads, after the leader or the link to it has changed.
     mutating func restart() {
         while let waiting = awaitingApply.popFirst() { fresh.append(waiting.value) }
         askRefusedAgain()
@@ -247,7 +250,7 @@ struct PendingReads {
         forgetRemoved(&fresh)
     }
 
-    /// Takes out a read that may be served.
+    /// Removes and returns a read that can be served.
     mutating func popReady(applied: LogIndex) -> PendingRead? {
         while true {
             while nextReady < ready.count {
@@ -281,20 +284,21 @@ struct PendingReads {
         return deadline == .max ? nil : deadline
     }
 
-    /// Takes out a read that waited too long; whose limit it was is told too.
+    /// Removes and returns a read whose deadline has passed, with that deadline.
     mutating func removeExpired(now: Microseconds) -> (call: PendingRead, deadline: CallDeadline)? {
         guard let expired = calls.removeExpired(now: now) else { return nil }
         if let request = expired.call.request { _ = numbers.remove(request) }
         return expired
     }
 
-    /// Asks again what got no answer, or a refusal, for long enough.
+    /// Retries the rejected and timed-out read index requests that are due.
     mutating func askAgain(now: Microseconds) {
         if refusedRetryAt <= now { askRefusedAgain() }
         if retryAt <= now { retryUnanswered() }
     }
 
-    /// Adds a question and keeps the earlier ones: on a slow link their answers are still in flight.
+    /// Schedules another request and keeps the earlier ones, because on a slow link their responses
+    /// may still arrive.
     private mutating func retryUnanswered() {
         let abandoned = asked.prefix { $0.reads.allSatisfy { calls[$0] == nil } }.count
         asked.removeFirst(abandoned)

@@ -2,10 +2,11 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// The read path: serializable reads are served at once, linearizable reads after a ReadIndex round.
+/// The read path: serializable reads are served at once, linearizable reads after a ReadIndex
+/// round.
 ///
-/// Invariant: a read leaves `pending` only when the leader has confirmed a round that began after the
-/// read arrived and this member has applied that far, or with an error.
+/// Invariant: a read leaves `pending` only when the leader has confirmed a round that began after
+/// the read arrived and this member has applied that far, or with an error.
 struct ReadPath {
     /// Leases, watches and admission also queue here when they need up-to-date state.
     var pending: PendingReads
@@ -24,7 +25,8 @@ struct ReadPath {
         _ request: ClientRequest, _ node: inout NodeState
     ) throws(RequestFailure) {
         let range = try acceptedRange(request.body[...])
-        // What this member's own state denies is asked of the present one.
+        // A serializable read that local state denies gets a read round too, because that state may
+        // be stale.
         guard range.serializable, node.store.allows(range, to: request.principal) else {
             return pending.add(request, .range(Shared(consume range)), node)
         }
@@ -59,8 +61,8 @@ struct ReadPath {
         }
     }
 
-    /// Operators need the alarms most when no round can finish. In that case, and after an election
-    /// timeout at the latest, the member responds from its own state.
+    /// Lists the alarms after a read round. Operators need them most when no round can finish, so
+    /// the member then responds from its own state, after an election timeout at the latest.
     mutating func acceptAlarmList(
         _ request: ClientRequest, kind: Alarm.Kind?, _ node: inout NodeState,
         _ corruption: CorruptionGuard
@@ -91,24 +93,25 @@ struct ReadPath {
         node.respondHash(revision: revision, for: request.id)
     }
 
-    /// Asks one question for all reads of this batch.
+    /// Requests one read index for all reads of this batch.
     mutating func startRound(_ node: inout NodeState) {
         guard node.core.leader != nil else { return }
         guard let (context, calls) = pending.issue(now: node.now) else { return }
         node.core.read(context: context, calls: calls, now: node.now)
     }
 
-    /// As in etcd, a read reports the client's deadline.
+    /// Fails a read that has timed out. As in etcd, the error distinguishes the client's deadline
+    /// from the member's.
     func failExpired(_ request: RequestID, deadline: CallDeadline, _ node: inout NodeState) {
         if node.core.leader == nil {
             node.fail(
                 request, deadline.isClients ? .deadlineExceeded : .noLeader,
-                detail: "a linearizable read needs a leader; is a majority running?")
+                detail: "a linearizable read needs a leader; check that a majority is running")
         } else {
             node.fail(
                 request, deadline.isClients ? .deadlineExceeded : .timeout,
                 detail: node.isBehindOnFullDisk
-                    ? node.shortageDetail : "the leader didn't confirm in time that it still leads")
+                    ? node.shortageDetail : "the leader did not confirm its leadership in time")
         }
     }
 

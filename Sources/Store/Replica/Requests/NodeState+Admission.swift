@@ -1,8 +1,8 @@
 import EtcdWire
 import KVCore
 
-/// The limits and permissions that a request passes before it costs any work. Requests that the server
-/// composes for a client, such as the transactions of a lock, pass them too.
+/// The limits and permissions that a request passes before it costs any work. Requests that the
+/// server composes for a client, such as the transactions of a lock, pass them too.
 extension NodeState {
     /// The failure for a message over `maxRequestBytes`.
     @inline(__always)

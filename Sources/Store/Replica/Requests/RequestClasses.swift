@@ -1,7 +1,7 @@
 import KVCore
 
 extension ClientRequest.Kind {
-    /// Who may make a call at all.
+    /// The callers that may send a kind of request.
     enum Admission {
         case everybody
         case users
@@ -34,8 +34,8 @@ extension ClientRequest.Kind {
         }
     }
 
-    /// Whether a change follows that no entry's check stands before: a right that was taken back must not
-    /// count on a member that hasn't heard of it.
+    /// Whether the request must be authorized after a read round. Apply does not check its
+    /// permission, so a lagging member could otherwise accept a revoked one.
     var needsPresentState: Bool {
         switch self {
         case .changeMembership, .member, .moveLeader: true
@@ -46,7 +46,8 @@ extension ClientRequest.Kind {
         }
     }
 
-    /// Whether the answer depends on this member's state. Repairs must stay possible.
+    /// Whether the request depends on this member's data, and so fails during a corruption alarm.
+    /// Requests needed for a repair must not fail.
     var isAboutData: Bool {
         switch self {
         case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .range,

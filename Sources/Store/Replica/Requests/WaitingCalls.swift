@@ -1,29 +1,29 @@
 import Bounds
 import RaftCore
 
-/// When a call that waits is answered with an error, and whose limit that is.
+/// The time at which a pending request fails, and whether the client or the member set it.
 struct CallDeadline {
     var time: Microseconds
-    /// The client said how long it waits; otherwise it is this member's own limit.
+    /// True if the client set the deadline, and false if it is this member's own limit.
     var isClients: Bool
 }
 
-/// Calls that wait here, by ascending number, each with a deadline of its own.
+/// Pending requests, numbered in ascending order, each with its own deadline.
 ///
-/// To add, find or remove one costs O(1) amortised, a deadline that passed O(log n).
+/// Insertion, lookup and removal take amortized O(1) time, and an expiry takes O(log n).
 struct WaitingCalls<Call> {
     private struct Slot {
         var call: Call
         var deadline: CallDeadline
     }
-    /// Calls of one deadline that came one after the other, as those of one turn mostly do.
+    /// Consecutive requests with the same deadline, as the requests of one turn usually are.
     struct Group: Comparable {
         var first: UInt64
         var count: UInt64
 
         var end: UInt64 { first &+ count }
 
-        /// The first number in it that a condition holds for.
+        /// Returns the first number in the group that satisfies a condition.
         func first(where holds: (UInt64) -> Bool) -> UInt64? {
             (0..<count).lazy.map { first &+ $0 }.first(where: holds)
         }
@@ -31,24 +31,24 @@ struct WaitingCalls<Call> {
         static func < (a: Group, b: Group) -> Bool { a.first < b.first }
     }
     private var slots: NumberedRing<Slot>
-    /// Groups whose calls are all answered are swept out when they are the larger part.
+    /// The groups, by deadline. Completed groups are swept out once they are the majority.
     private(set) var deadlines = MinHeap<Group>()
-    /// The group that the next call may belong to; not among `deadlines`.
+    /// The group that the next request may join. It is not in `deadlines` yet.
     private var newest: (deadline: Microseconds, group: Group)?
 
-    /// Groups that are kept on top of as many as there are calls.
+    /// The number of extra groups tolerated before sweeping starts.
     private static var sweepSlack: Int { 64 }
-    /// Groups that are examined for each new one beyond that.
+    /// The number of groups that a sweep examines for each new group.
     private static var sweptGroups: Int { 8 }
 
     init(firstNumber: UInt64) { slots = NumberedRing(firstNumber: firstNumber) }
 
     var nextNumber: UInt64 { slots.nextNumber }
     var count: Int { slots.count }
-    /// The calls that wait, ascending.
+    /// The numbers of the pending requests, in ascending order.
     var numbers: [UInt64] { slots.numbers }
 
-    /// Takes a call in and returns its number.
+    /// Adds a request and returns its number.
     mutating func add(_ call: consuming Call, deadline: CallDeadline) -> UInt64 {
         let number = slots.append(Slot(call: call, deadline: deadline))
         if newest?.deadline == deadline.time {
@@ -71,26 +71,25 @@ struct WaitingCalls<Call> {
 
     subscript(number: UInt64) -> Call? { slots[number]?.call }
 
-    /// Changes a call that waits.
+    /// Modifies a pending request in place.
     mutating func update(_ number: UInt64, _ change: (inout Call) -> Void) {
         slots.update(number) { change(&$0.call) }
     }
 
-    /// Takes a call out.
     mutating func remove(_ number: UInt64) -> Call? { slots.remove(number)?.call }
 
-    /// Takes a call out, with its deadline.
+    /// Removes a request and returns it with its deadline.
     mutating func take(_ number: UInt64) -> (call: Call, deadline: CallDeadline)? {
         slots.remove(number).map { ($0.call, $0.deadline) }
     }
 
-    /// The earliest deadline, or an earlier one of a call that was answered meanwhile.
+    /// The earliest deadline. It may belong to a request that has since completed.
     var nextDeadline: Microseconds? {
         guard let newest else { return deadlines.first?.key }
         return min(newest.deadline, deadlines.first?.key ?? .max)
     }
 
-    /// Takes out a call whose deadline has passed.
+    /// Removes and returns a request whose deadline has passed.
     mutating func removeExpired(now: Microseconds) -> (call: Call, deadline: CallDeadline)? {
         if let newest, newest.deadline <= now { closeNewest() }
         while let first = deadlines.first, first.key <= now {

@@ -8,7 +8,8 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
     package struct Target: Equatable, Sendable {
         package var name: String
         package var peerURLs: [String]
-        /// It has confirmed the fence, or its address now belongs to the restored cluster.
+        /// Whether the member has confirmed the fence, or its address now belongs to the restored
+        /// cluster.
         package var isSettled: Bool = false
 
         package init(_ member: ClusterMember) {
@@ -33,7 +34,8 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
 
     package let sourceClusterID: UInt64
     private let restoredClusterID: UInt64
-    /// That of the `RestoreRecord`, which survives a merge of restored members; or empty.
+    /// The `RestoreRecord`'s fingerprint, which survives a merge of restored members. Empty if
+    /// there is no record.
     private let fingerprint: [UInt8]
     package var targets: [Target]
 
@@ -57,7 +59,8 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
         }
     }
 
-    /// The plan of this directory. One that an interrupted restore left behind must fence nobody.
+    /// Loads this directory's plan. A plan left by an interrupted restore is ignored, because it
+    /// must not fence any member.
     package static func load(
         from disk: inout some Disk, identity: DirectoryIdentity, restore: RestoreRecord?
     ) throws(LogError) -> FencingPlan? {
@@ -89,11 +92,11 @@ package struct FencingPlan: SealedRecord, Equatable, Sendable {
     }
 }
 
-/// The file `fenced` of a superseded member, and the request that asks for it.
+/// The file `fenced` of a superseded member, which is also the request to fence it.
 package struct Fence: SealedRecord, Equatable, Sendable {
     package static let file: String = "fenced"
     package static let magic: [UInt8] = Array("MARTFNC\n".utf8)
-    /// How a fenced member's notice begins, by which `kvctl doctor` finds it.
+    /// The prefix by which `kvctl doctor` recognizes a fenced member's notice.
     package static let noticePrefix: String = "fenced: "
 
     /// The superseded cluster.

@@ -2,17 +2,18 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// Why the state of a stopped member can't be had.
+/// The reason why a stopped member's state cannot be recovered.
 public enum WholeStateError: Error, Equatable, Sendable {
-    /// It joined a cluster and stopped before it had a state.
+    /// The member joined a cluster and stopped before it received a snapshot.
     case none
-    /// An entry that this program can't read.
+    /// The log has an entry that this release cannot decode.
     case unreadable(index: UInt64, reason: String)
 }
 
 extension RecoveredReplica {
-    /// All that the directory holds, applied: known as committed or not. What was acknowledged without
-    /// this member's knowledge is part of it. To be called once, instead of making a replica.
+    /// Returns the state after applying the whole log, including entries not known to be committed,
+    /// because the leader may have acknowledged them. Call this once, instead of creating a
+    /// replica.
     public func wholeState() throws(WholeStateError) -> Store {
         let log = takeLog()
         let base = LogPosition(index: log.base.index, term: log.base.term, chain: log.base.chain)
@@ -29,9 +30,9 @@ extension RecoveredReplica {
         return store
     }
 
-    /// Makes the directory of the first member of a new cluster that begins with a state: a snapshot, and
-    /// an empty log behind it. As with any new one, the identity comes last, and until it is there the
-    /// directory counts as empty.
+    /// Initializes the directory of a new cluster's first member from a restored state: a snapshot
+    /// followed by an empty log. As always, the identity is written last, and the directory is
+    /// treated as empty until then.
     public static func initialize(
         _ disk: inout some Disk, identity: DirectoryIdentity, state: RestoredState,
         settings: DurableLogSettings = DurableLogSettings(),
@@ -39,7 +40,7 @@ extension RecoveredReplica {
     ) throws(LogError) {
         let base = LogBase(
             index: RestoredState.index, term: RestoredState.term,
-            // Unlike that of any other cluster.
+            // This makes the hash chain differ from every other cluster's.
             chain: identity.clusterID, configuration: state.membership.encode())
         let job = SnapshotJob(
             base: base, clusterID: identity.clusterID, view: state.view, pieces: pieces,

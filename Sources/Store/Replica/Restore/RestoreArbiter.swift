@@ -1,14 +1,16 @@
 import KVCore
 import RaftCore
 
-/// Decides which side survives when a backup was restored on several members, and whether this
-/// member may serve meanwhile. A pure value; `RestoreSession` connects it to a replica and a disk.
+/// Decides which side (see `RestoreRecord`) survives when a backup was restored on several members,
+/// and whether this member may serve meanwhile. It does no I/O; `RestoreSession` connects it to a
+/// replica and a disk.
 ///
-/// Two sides never yield to each other. A side ranks above its name only by client writes or by
-/// admitted members, either of which keeps it from yielding, and it reports only what is durable.
+/// Two sides never yield to each other. Only client writes or admitted members can raise a side's
+/// rank above that of its name, either of them keeps it from yielding, and a side reports only
+/// durable facts.
 package struct RestoreArbiter: Sendable {
     package private(set) var record: RestoreRecord
-    /// Until then a starting member waits for the other initial members to respond.
+    /// The time until which a starting member waits for the other initial members to respond.
     private let startupDeadline: Microseconds
     /// The latest record from each initial member since this start, by position in `members`.
     private var received: [RestoreRecord?]
@@ -25,7 +27,8 @@ package struct RestoreArbiter: Sendable {
         received = record.members.map { _ in nil }
     }
 
-    /// The positions of the initial members to ask. Empty once all have joined without a conflict.
+    /// The positions of the initial members to query. Empty once all have joined without a
+    /// conflict.
     package var membersToAsk: [Int] {
         let isSettled = record.isComplete && conflicts.isEmpty
         return record.members.indices.filter {
@@ -33,7 +36,7 @@ package struct RestoreArbiter: Sendable {
         }
     }
 
-    /// Takes in what this member's own log holds.
+    /// Updates the record from this member's own log.
     package mutating func observe(
         hasClientEntry: Bool, joined: [ClusterMember], removed: [MemberID]
     ) {
@@ -58,7 +61,7 @@ package struct RestoreArbiter: Sendable {
         record.members[index].conflict = nil
     }
 
-    /// Takes in the record of the initial member at this position.
+    /// Handles the record of the initial member at this position.
     package mutating func receive(_ other: RestoreRecord, from index: Int) {
         guard listens(to: index) else { return }
         let member = record.members[index]
@@ -66,7 +69,7 @@ package struct RestoreArbiter: Sendable {
         record.members[index].conflict = nil
         guard other.clusterID != record.clusterID else { return merge(other) }
         guard other.phase == .active else { return }
-        // It asked to join this side and ended up on another.
+        // The member was admitted to this side, but joined another.
         if member.presence == .admitted, !other.isFounder {
             record.members[index].presence = .absent
         }
@@ -81,10 +84,11 @@ package struct RestoreArbiter: Sendable {
         }
     }
 
-    /// Takes in that the initial member at this position serves a cluster, and has no record.
+    /// Handles the news that the initial member at this position serves a cluster and has no
+    /// restore record.
     ///
-    /// The conflict lasts until that member joins or is restored. Silence does not end it: the other
-    /// cluster may only be unreachable.
+    /// The conflict lasts until that member joins or is restored. A lack of responses does not end
+    /// it, because the other cluster may only be unreachable.
     package mutating func receive(clusterID: UInt64, from index: Int) {
         guard listens(to: index), clusterID != record.clusterID, !maySupersede(clusterID) else {
             return
@@ -99,12 +103,13 @@ package struct RestoreArbiter: Sendable {
         return record.phase == .active && member.id != record.memberID && !member.isRemoved
     }
 
-    /// Only a member that fences knows the source cluster. The others of its side rely on its reports.
+    /// Whether this side may fence the cluster. Only the fencing member knows the source cluster's
+    /// ID, so the others of its side rely on its reports.
     private func maySupersede(_ clusterID: UInt64) -> Bool {
         record.fencesSource && supersededClusterID ?? clusterID == clusterID
     }
 
-    /// Takes in what another member of this side knows.
+    /// Merges the record of another member of this side.
     private mutating func merge(_ other: RestoreRecord) {
         if other.hasClientWrites { record.hasClientWrites = true }
         for (index, member) in record.members.enumerated()
@@ -113,7 +118,8 @@ package struct RestoreArbiter: Sendable {
         }
     }
 
-    /// To be called when the stop is durable and the log has been observed again.
+    /// Decides whether a stopped side yields. Call this once the stop is durable and the log has
+    /// been observed again.
     package mutating func concludeStop() {
         record.phase = record.canYield ? .yielded : .active
     }
@@ -146,7 +152,7 @@ package struct RestoreArbiter: Sendable {
         return []
     }
 
-    /// What the replica may do now.
+    /// Returns the restrictions that apply to the replica now.
     package func gate(now: Microseconds) -> RestoreGate {
         guard record.phase == .active else {
             return RestoreGate(
@@ -167,7 +173,7 @@ package struct RestoreArbiter: Sendable {
         }
         guard isStarting(now: now) else { return RestoreGate() }
         return RestoreGate(
-            .rejectsClients, "asking whether other initial members were restored too; retry")
+            .rejectsClients, "checking whether other initial members were restored too; retry")
     }
 
     private var conflictNotice: String {

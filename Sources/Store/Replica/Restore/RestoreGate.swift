@@ -1,7 +1,7 @@
 import KVCore
 import RaftCore
 
-/// What a replica may do while its restore is not settled, and why.
+/// The restrictions on a replica while its restore is not settled, and their reason.
 package struct RestoreGate: Equatable, Sendable {
     package enum Mode: Sendable {
         case open
@@ -16,7 +16,7 @@ package struct RestoreGate: Equatable, Sendable {
     package var notice: String?
     package var isConflict = false
 
-    /// How a notice begins, by which `kvctl doctor` finds it among a member's errors.
+    /// The prefix by which `kvctl doctor` recognizes a restore notice among a member's errors.
     package static let noticePrefix = "restore: "
 
     package init() {}
@@ -38,11 +38,11 @@ package struct RestoreGate: Equatable, Sendable {
         return envelope.isMembersOwn && forJoining.contains(envelope.kind)
     }
 
-    /// Rejects a request at a gate that is not open, unless it serves diagnosis or logging in.
+    /// Rejects a request at a gate that is not open, unless it is needed for diagnosis or login.
     func check(_ kind: ClientRequest.Kind) throws(RequestFailure) {
         if case .auth(let call) = kind, call != .change { return }
         guard ![.probe, .memberList, .hashKV, .alarm].contains(kind) else { return }
-        // Every client takes this error to mean that nothing was written, and fails over.
+        // Clients treat this error as proof that nothing was written, and fail over.
         throw RequestFailure(.noLeader, detail: notice ?? "")
     }
 }
@@ -57,7 +57,7 @@ extension Replica {
         if wasOpen {
             watches.failAll(.noLeader, &node)
         } else if leases.expirer.clock.isRunning, !hasUnappliedLeaseEntry {
-            // Clients could not renew their leases, so they get the time that a new leader gives.
+            // Clients could not renew their leases, so extend them as a new leader would.
             leases.expirer.start(node)
         }
     }
@@ -77,8 +77,8 @@ extension Replica {
         return false
     }
 
-    /// Whether a client's entry follows this index, committed or not. Nil if none was found but some
-    /// entries are no longer in memory.
+    /// Whether a client's entry follows this index, committed or not. Nil if none was found but
+    /// some entries are no longer in memory.
     func hasClientEntry(after index: LogIndex) -> Bool? {
         let first = max(index, RestoredState.index) + 1
         var next = max(first, node.tail.firstIndex)

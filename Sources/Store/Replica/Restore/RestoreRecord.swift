@@ -2,18 +2,18 @@ import ByteCoding
 import DurableLog
 import RaftCore
 
-/// What a member knows about the restore that created its cluster: the file `restore`, and the
-/// message that the initial members exchange.
+/// A member's record of the restore that created its cluster. It is stored in the file `restore`,
+/// and exchanged between the initial members.
 ///
 /// Every restored directory starts as a cluster of its own, a *side*. `RestoreArbiter` merges the
 /// sides. The layout is in docs/internals/storage-format.md.
 package struct RestoreRecord: Equatable, Sendable {
-    /// How far an initial member has come in joining this side.
+    /// An initial member's progress in joining this side.
     package enum Presence: UInt8, Sendable {
         case absent
-        /// It was told to join this side, which therefore must not yield.
+        /// The member was allowed to join this side, which therefore must not yield.
         case admitted
-        /// This side's log has its data directory.
+        /// This side's log has the member's directory ID.
         case joined
     }
 
@@ -24,7 +24,7 @@ package struct RestoreRecord: Equatable, Sendable {
         package var urls: [String]
         package var presence = Presence.absent
         package var isRemoved = false
-        /// Set while it is known to be on a side that cannot be merged with this one.
+        /// Set while the member is known to be on a side that cannot be merged with this one.
         package var conflict: Conflict?
 
         package init(id: MemberID, name: String, urls: [String]) {
@@ -41,12 +41,12 @@ package struct RestoreRecord: Equatable, Sendable {
         package var isRestored: Bool = true
     }
 
-    /// The steps in which a side gives way to another.
+    /// The steps in which a side yields to another.
     package enum Phase: UInt8, Sendable {
         case active
-        /// It has lost and proposes nothing.
+        /// The side has lost and proposes nothing.
         case stopped
-        /// Its files are to be set aside, and the member joins another side.
+        /// The member must move its files aside and join another side.
         case yielded
     }
 
@@ -84,18 +84,19 @@ package struct RestoreRecord: Equatable, Sendable {
     package var own: Member? { members.first { $0.id == memberID } }
     /// Whether the owner's directory was made by the restore rather than by joining.
     package var isFounder: Bool { memberID == founderID }
-    /// Whether the owner is between two directories, if it has none.
+    /// Whether an owner without a data directory is in the middle of joining a side.
     package var isJoining: Bool { phase == .yielded || !isFounder }
 
     var size: Int { members.count { $0.presence != .absent } }
     var joinedCount: Int { members.count { $0.presence == .joined } }
     /// Whether no initial member is still expected.
     var isComplete: Bool { members.allSatisfy { $0.presence == .joined || $0.isRemoved } }
-    /// Whether this side serves whatever other sides there are.
+    /// Whether this side has a majority or all expected members, and so serves regardless of other
+    /// sides.
     var isEstablished: Bool { 2 * joinedCount > members.count || isComplete }
     var canYield: Bool { isFounder && !hasClientWrites && size == 1 }
 
-    /// Client writes win, then the larger side, then the first name.
+    /// Ranks sides by client writes, then by size, then by the founder's name.
     func outranks(_ other: RestoreRecord) -> Bool {
         if hasClientWrites != other.hasClientWrites { return hasClientWrites }
         if size != other.size { return size > other.size }
@@ -104,9 +105,9 @@ package struct RestoreRecord: Equatable, Sendable {
 
     private var founderName: String { members.first { $0.id == founderID }?.name ?? "" }
 
-    /// The side that a member without data joins; nil if it has to wait.
+    /// Returns the side that a member without data joins, or nil if it must wait.
     ///
-    /// - Parameter previous: the member's record, if it has yielded.
+    /// - Parameter previous: The member's record, if it has yielded.
     package static func sideToJoin(
         among sides: [RestoreRecord], previous: RestoreRecord?
     ) -> RestoreRecord? {
@@ -218,7 +219,7 @@ extension RestoreRecord {
     /// Moves the member's files to `yieldedDirectory`, which must exist. After a crash it is
     /// repeated: the record stays `yielded` until the member is admitted elsewhere.
     package func setFilesAside(on disk: inout some Disk) throws(LogError) {
-        precondition(phase == .yielded, "only a side that has yielded gives up its files")
+        precondition(phase == .yielded, "only a side that has yielded may move its files aside")
         do throws(DiskError) {
             for file in try disk.list()
             where ["identity", "starts"].contains(file) || file.hasPrefix("log-")

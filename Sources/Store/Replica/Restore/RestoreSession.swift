@@ -6,21 +6,21 @@ import RaftCore
 /// Each step is atomic for the replica, including its write of the record. The record changes a few
 /// times for each initial member and never under ordinary load, so the write is synchronous.
 package struct RestoreSession {
-    /// What a step takes in besides the replica's state.
+    /// The input of a step, besides the replica's state.
     package enum Input: Sendable {
         case poll
         /// The record of the initial member at this position.
         case record(RestoreRecord, from: Int)
         /// The cluster of the initial member at this position, which has no record.
         case cluster(UInt64, from: Int)
-        /// A member without data asks to join the side with this cluster id.
+        /// A member without data requests to join the side with this cluster ID.
         case admission(clusterID: UInt64, member: MemberID)
     }
 
     package private(set) var arbiter: RestoreArbiter
     /// The record as it is on disk.
     package private(set) var durable: RestoreRecord
-    /// No entry up to this one is a client's.
+    /// The index up to which the log has no client entry.
     private var scannedIndex: LogIndex = 0
 
     /// - Parameter source: the cluster that this member fences, if any.
@@ -31,9 +31,9 @@ package struct RestoreSession {
         durable = record
     }
 
-    /// Takes an input in and sets the replica's gate, whose effects follow with its next event.
+    /// Handles an input and sets the replica's gate, whose effects follow with its next event.
     ///
-    /// - Returns: the record to send to other members; nil if an admission is denied.
+    /// - Returns: The record to send to other members, or nil if an admission is denied.
     package mutating func step(
         _ input: Input, replica: inout Replica, disk: inout some Disk, now: Microseconds
     ) throws(LogError) -> RestoreRecord? {
@@ -67,8 +67,8 @@ package struct RestoreSession {
     private mutating func observe(_ replica: borrowing Replica) {
         var hasClientEntry = arbiter.record.hasClientWrites
         if !hasClientEntry {
-            // A founder must assume the worst of entries that were compacted unseen. Other members
-            // begin with a snapshot, and learn about it from their side.
+            // A founder must assume that entries compacted before this scan included client writes.
+            // Other members start from a snapshot, and learn about client writes from their side.
             hasClientEntry = replica.hasClientEntry(after: scannedIndex) ?? durable.isFounder
             scannedIndex = replica.node.core.commitIndex
         }

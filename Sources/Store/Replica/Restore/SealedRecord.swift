@@ -18,7 +18,7 @@ extension SealedRecord {
         return bytes
     }
 
-    /// Decodes a record; nil if the bytes are damaged.
+    /// Decodes a record, or returns nil if the bytes are corrupt.
     package init?(_ bytes: [UInt8]) {
         guard bytes.count >= Self.magic.count + 4, bytes.starts(with: Self.magic),
             bytes.integer(UInt32.self, at: bytes.count - 4) == CRC32C.checksum(bytes.dropLast(4)),
@@ -29,11 +29,11 @@ extension SealedRecord {
         self = record
     }
 
-    /// Nil if there is no file.
+    /// Reads the record from its file, or returns nil if there is no file.
     static func read(from disk: inout some Disk) throws(LogError) -> Self? {
         guard let bytes = try disk.contents(of: file) else { return nil }
         guard let record = Self(bytes) else {
-            throw .corrupt(file: file, offset: 0, reason: "its checksum doesn't match")
+            throw .corrupt(file: file, offset: 0, reason: "its checksum does not match")
         }
         return record
     }

@@ -3,7 +3,8 @@ import KVCore
 
 /// How reads share the budget of a turn.
 extension NodeState {
-    /// What a read in the bulk lane costs besides its response: filters hide the keys that it visits.
+    /// The fixed cost of a bulk read. Its response does not show all the work, because filters hide
+    /// visited keys.
     private static let bulkReadWork: Int = 128
 
     /// Whether a read may be served now, instead of waiting in its lane.
@@ -25,7 +26,9 @@ extension NodeState {
     }
 
     mutating func enqueue(_ read: PendingRead, in lane: RequestQueue.Lane, deadline: CallDeadline) {
-        guard let request = read.request else { preconditionFailure("a client's read has an ID") }
+        guard let request = read.request else {
+            preconditionFailure("a queued read must have a request ID")
+        }
         queue.add(.read(read), to: lane, request: request, client: read.client, deadline: deadline)
     }
 
@@ -60,7 +63,8 @@ extension RangeRequest {
 }
 
 extension PendingRead.Kind {
-    /// Nil for what never waits for other reads: leases, probes, and what an operator needs.
+    /// The read's lane, or nil if it never waits for other reads: lease requests, probes and
+    /// operator requests.
     var lane: RequestQueue.Lane? {
         switch self {
         case .range(let range): range.value.lane

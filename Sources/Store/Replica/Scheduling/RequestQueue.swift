@@ -29,7 +29,7 @@ struct RequestQueue {
     var isMemoryFull: Bool = false
     private var items: WaitingCalls<Item> = WaitingCalls(firstNumber: 1)
     private var numbers: [RequestID: UInt64] = [:]
-    /// Numbers in `items`. Those of requests that have left are skipped when their turn comes.
+    /// Each lane's queue of numbers in `items`. The numbers of removed requests are skipped.
     private var lanes: [FairQueue<ClientID, UInt64>] = Lane.allCases.map { _ in FairQueue() }
     /// Clients that must read their responses before they get more.
     private var paused: Set<ClientID> = []
@@ -37,7 +37,8 @@ struct RequestQueue {
     var count: Int { items.count }
     var nextDeadline: Microseconds { count == 0 ? .max : items.nextDeadline ?? .max }
 
-    /// Whether a request of this client would overtake none, and may use memory.
+    /// Whether a request of this client can run now, without overtaking another or exceeding the
+    /// memory budget.
     @inline(__always)
     func isClear(_ lane: Lane, for client: ClientID) -> Bool {
         (count == 0 || lanes[lane.rawValue].isEmpty) && !isBlocked(lane)

@@ -5,7 +5,7 @@ import RaftCore
 /// timed, so that the simulator stays deterministic.
 enum Work {
     static let bytesPerUnit: Int = 64
-    /// A message that is sent, or a key that is changed.
+    /// The work of sending one message or changing one key.
     static let item: Int = 8
 
     static func of(items: Int = 0, keys: Int = 0, bytes: Int = 0) -> Int {
@@ -18,8 +18,8 @@ enum Work {
 
 /// The work that one turn of the event loop may do. A turn is all events with the same time.
 ///
-/// Consensus, timers and leases are not counted and never wait. Each other class has an equal share,
-/// and may always begin one step: none starves, and a turn ends after a few milliseconds.
+/// Consensus, timers and leases are not counted and never wait. Each other class has an equal
+/// share, and may always begin one step: none starves, and a turn ends after a few milliseconds.
 struct TurnBudget {
     enum Class: Int {
         /// Applying entries, and matching their changes with watchers.
@@ -52,6 +52,6 @@ struct TurnBudget {
 }
 
 extension NodeState {
-    /// When work continues that did not fit into this turn.
+    /// The time at which work that did not fit into this turn continues.
     var nextTurn: Microseconds { now + settings.scheduling.turnPauseMicroseconds }
 }

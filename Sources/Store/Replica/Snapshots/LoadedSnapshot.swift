@@ -4,9 +4,9 @@ import RaftCore
 
 /// A snapshot read back from its file.
 public struct LoadedSnapshot: Sendable {
-    /// What it replaces.
+    /// The log position and membership at which the snapshot was taken.
     public let base: LogBase
-    /// Size of its file.
+    /// The size of the snapshot file.
     public let byteCount: Int
     let store: Parcel<Store>
 
@@ -34,7 +34,7 @@ public struct LoadedSnapshot: Sendable {
             let store = try decoder.finish()
             guard let base = reader.base, store.appliedIndex == base.index else {
                 throw LogError.corrupt(
-                    file: file, offset: 0, reason: "its header and its content disagree")
+                    file: file, offset: 0, reason: "its header does not match its content")
             }
             return LoadedSnapshot(base: base, byteCount: size, store: Parcel(store))
         } catch let error as DiskError {
@@ -51,10 +51,10 @@ public struct LoadedSnapshot: Sendable {
     }
 }
 
-/// What consensus sees of a base.
+/// Converts a log base to Raft's snapshot mark.
 func snapshotMark(_ base: LogBase) throws(PeerFault) -> SnapshotMark {
     guard let record = MembershipRecord.decode(base.configuration[...]) else {
-        throw PeerFault(reason: "the membership at entry \(base.index) is unreadable")
+        throw PeerFault(reason: "cannot decode the membership at entry \(base.index)")
     }
     return SnapshotMark(
         position: LogPosition(index: base.index, term: base.term, chain: base.chain),

@@ -2,24 +2,25 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// How a snapshot of the member's own state ended.
+/// The result of writing a snapshot of the member's own state.
 public enum SnapshotOutcome: Sendable {
-    /// It is durable under its name.
+    /// The snapshot is durable under its final name.
     case written(index: LogIndex, byteCount: Int)
-    /// It could not be written; the log stays as it is. Where there was no room nothing is left of it.
+    /// The snapshot could not be written, and the log is unchanged. If the disk was full, the
+    /// partial file was removed.
     case failed(index: LogIndex, DiskError)
 }
 
-/// A snapshot to be written, with all it needs: any thread may carry it out.
+/// A self-contained job that writes a snapshot, on any thread.
 public struct SnapshotJob: Sendable {
-    /// What the snapshot replaces.
+    /// The log position and membership at which the snapshot is taken.
     public let base: LogBase
     let clusterID: UInt64
     let view: StoreView
     let pieces: SnapshotPieces
     let blockBytes: Int
 
-    /// Encodes, compresses and writes the snapshot aside, syncs it and gives it its name.
+    /// Writes the snapshot to a temporary file, syncs it and renames it.
     public func run(on disk: inout some Disk) -> SnapshotOutcome {
         do throws(DiskError) {
             let byteCount = try write(to: SnapshotName.outgoing, on: &disk)
@@ -28,13 +29,14 @@ public struct SnapshotJob: Sendable {
             try disk.syncDirectory()
             return .written(index: base.index, byteCount: byteCount)
         } catch {
-            // The log needs what room there is.
+            // Remove the partial file, because the log needs the remaining disk space.
             if error.kind == .noSpace { try? disk.remove(SnapshotName.outgoing) }
             return .failed(index: base.index, error)
         }
     }
 
-    /// Encodes, compresses and writes the snapshot to a file; returns its size. Its end isn't synced.
+    /// Encodes, compresses and writes the snapshot to a file, and returns its size. The end of the
+    /// file is not synced.
     public func write(to file: String, on disk: inout some Disk) throws(DiskError) -> Int {
         try disk.remove(file)
         var stream = SnapshotStream(self)

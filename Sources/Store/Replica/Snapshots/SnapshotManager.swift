@@ -3,40 +3,45 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// Snapshot files: when one is written, sent to a peer or removed, and the log compaction that follows.
+/// Decides when snapshot files are written, sent to peers and removed, and compacts the log after a
+/// snapshot.
 ///
-/// Invariant: a file stays while a crash could fall back on it or a peer is receiving it.
+/// Invariant: a file is kept while recovery from a crash could need it or a peer is receiving it.
 struct SnapshotManager {
-    /// The newest durable one.
+    /// The newest durable snapshot.
     private var mark: SnapshotMark
-    /// Size of its file.
+    /// The size of the newest snapshot's file.
     private var byteCount: Int
-    /// Entry bytes logged since.
+    /// The size of the entries logged since the newest snapshot.
     private var logBytes: Int
     private var isWriting = false
-    /// Whether a peer waits for the first one.
+    /// Whether a peer is waiting for a snapshot to be written.
     private var isWanted = false
-    /// Entry bytes that the one being written covers.
+    /// The size of the entries that the snapshot in progress covers.
     private var writingLogBytes = 0
-    /// None is begun before: the disk was full at the last try.
+    /// No snapshot starts before this time, because the disk was full at the last attempt.
     private var pausedUntil: Microseconds = 0
-    /// How long the next such pause is.
+    /// The backoff after the next attempt that finds the disk full.
     private var pauseMicroseconds = SnapshotManager.firstPauseMicroseconds
-    /// A snapshot from a leader that consensus is being told about.
+    /// A snapshot from a leader, held while Raft decides whether to install it.
     var incoming: LoadedSnapshot?
-    /// Snapshots to be removed when the newest one and the log that goes with it are durable.
+    /// The snapshots to remove once the newest one and its log records are durable.
     private var obsolete: [LogIndex] = []
-    /// Files that are about to be removed: nothing of the same name may be relied upon meanwhile.
+    /// The snapshots that are being removed. A new file with the same name could be deleted too, so
+    /// it must not be used.
     private var removing: [LogIndex] = []
-    /// Snapshots under way to peers; their files stay until they have arrived or failed.
+    /// The snapshots being sent to peers. Their files are kept until the transfer succeeds or
+    /// fails.
     private var streaming: [(peer: MemberID, index: LogIndex)] = []
-    /// Peers that could not take one, and when they may be sent another.
+    /// The peers whose snapshot transfer failed or was postponed, and when to retry.
     private var resting: [(peer: MemberID, term: Term, until: Microseconds)] = []
-    /// Peers that need one of an entry or a later one, though their logs are whole.
+    /// The peers that need a snapshot at or after an index for a resync, although their logs are
+    /// intact.
     private var wanted: [(peer: MemberID, index: LogIndex)] = []
-    /// How often in a row they couldn't.
+    /// The number of consecutive failed transfers to each peer.
     private var failures: [MemberID: Int] = [:]
-    /// The encoded membership since each configuration entry that the log still reaches.
+    /// The encoded membership of each configuration entry that is still in the log, and of the
+    /// log's base.
     private var memberships: [(index: LogIndex, record: [UInt8])]
 
     init(_ recovered: RecoveredReplica, mark: SnapshotMark) {
@@ -52,8 +57,8 @@ struct SnapshotManager {
         memberships.append((index, record))
     }
 
-    /// A snapshot that found no room is as much work for the disk as one that does: each pause is
-    /// twice as long as the one before.
+    /// The first backoff on a full disk. It doubles each time, because a failed snapshot costs the
+    /// disk as much work as a successful one.
     private static let firstPauseMicroseconds: Microseconds = 5_000_000
     private static let longestPauseMicroseconds: Microseconds = 300_000_000
 
@@ -64,7 +69,7 @@ struct SnapshotManager {
         logBytes = 0
     }
 
-    /// What was to be written is due again after a pause.
+    /// Schedules a retry after a backoff, because the disk was full.
     private mutating func foundNoRoom(now: Microseconds) {
         isWriting = false
         logBytes += writingLogBytes
@@ -77,10 +82,10 @@ struct SnapshotManager {
         pauseMicroseconds = Self.firstPauseMicroseconds
     }
 
-    /// The log now begins here.
+    /// Records that the log now starts at `base`.
     mutating func reset(to base: LogBase) { memberships = [(base.index, base.configuration)] }
 
-    /// A position with the membership in force there.
+    /// Returns a log base at a position, with the membership in effect there.
     func base(at position: LogPosition) -> LogBase {
         let inForce = memberships.last { $0.index <= position.index } ?? memberships[0]
         return LogBase(
@@ -100,14 +105,15 @@ struct SnapshotManager {
 
     mutating func diskSpaceReturned() { pausedUntil = 0 }
 
-    /// Begins a snapshot when the log since the last one outgrows both the bound and the last
-    /// snapshot: then writing snapshots costs at most as much again as writing the log. On a full disk
-    /// it begins one as soon as that sets a segment free.
+    /// Starts a snapshot when the log since the last one exceeds both `snapshotLogBytes` and the
+    /// last snapshot's size, so that snapshots at most double the bytes written. On a full disk, it
+    /// starts one as soon as that would free a segment.
     mutating func takeSnapshotIfDue(_ node: inout NodeState, _ corruption: CorruptionGuard) {
         guard !isWriting, !node.isStopping, !removing.contains(node.store.appliedIndex)
         else { return }
         let entries = node.store.appliedIndex - mark.position.index
-        // What may be wrong isn't written down, unless an operator has chosen it.
+        // Do not persist a state with a corruption alarm, unless an operator has chosen it for a
+        // resync.
         guard entries > 0, !corruption.isAlarmed || !wanted.isEmpty,
             logBytes > max(node.settings.snapshotLogBytes, byteCount)
                 || entries >= node.settings.snapshotEntries
@@ -122,12 +128,13 @@ struct SnapshotManager {
         node.effects.append(.writeSnapshot(snapshotJob(&node)))
     }
 
-    /// The present state, ready to be written to a file by any thread.
+    /// Returns a job that writes the current state to a file, on any thread.
     ///
-    /// - Parameter isForClient: whoever has the file can't make tokens with it.
+    /// - Parameter isForClient: Omits the token secret, so that the file cannot be used to forge
+    ///   tokens.
     func snapshotJob(isForClient: Bool = false, _ node: inout NodeState) -> SnapshotJob {
         guard let position = node.core.position(at: node.store.appliedIndex) else {
-            preconditionFailure("what is applied is in the log or is its base")
+            preconditionFailure("the applied index must be in the log or be its base")
         }
         return SnapshotJob(
             base: base(at: position), clusterID: node.identity.clusterID,
@@ -142,7 +149,7 @@ struct SnapshotManager {
         case .failed(_, let error): node.stop(.log(.disk(error)))
         case .written(let index, let byteCount):
             ended()
-            // What sets no segment free now won't in a moment.
+            // If this snapshot frees no segment, an immediate second one would not either.
             if node.log.isShortOfRoom {
                 pausedUntil = node.now + node.settings.roomLookMicroseconds
             }
@@ -160,12 +167,12 @@ struct SnapshotManager {
         }
     }
 
-    /// Lets go of the log that the snapshot covers, but for a stretch that spares followers a
-    /// little behind the whole snapshot.
+    /// Compacts the log that the snapshot covers, but retains some entries so that slightly lagging
+    /// followers need no snapshot.
     mutating func compactLog(_ node: inout NodeState) {
         var through = node.core.snapshot.position.index
         var bytes = 0
-        // On a full disk the segments are needed more than what followers would be spared.
+        // On a full disk, freeing segments matters more than retaining entries for followers.
         let retained = node.log.isShortOfRoom ? 0 : node.settings.retainedEntries
         for _ in 0..<retained where through >= node.core.firstIndex {
             bytes += node.core.byteCount(at: through)
@@ -213,12 +220,13 @@ struct SnapshotManager {
         guard count > 1 else {
             return node.core.step(.snapshotSent(to: peer, succeeded: succeeded), now: node.now)
         }
-        // Its disk is full, say: the next one would end like this one. Consensus hears of it later.
+        // Repeated failures, such as a full disk on the peer, would recur. Delay the report to
+        // Raft, which delays the retry.
         resting.append((peer, node.core.term, node.now + node.settings.roomLookMicroseconds))
     }
 
-    /// Lets peers that couldn't take a snapshot be sent another. A leader's heartbeats come often enough
-    /// to look at it then.
+    /// Reports the delayed failures to Raft, so that it retries those transfers. It needs no
+    /// deadline of its own, because a leader's heartbeat timer fires often enough.
     mutating func retryFailedSends(_ node: inout NodeState) {
         while let next = resting.first, next.until <= node.now {
             resting.removeFirst()
@@ -228,7 +236,7 @@ struct SnapshotManager {
         }
     }
 
-    /// A peer wants this leader's state, of this entry or a later one.
+    /// Handles a peer's request for a snapshot of this leader's state at `index` or later.
     mutating func stateWanted(
         by peer: MemberID, from index: LogIndex, _ node: borrowing NodeState,
         _ corruption: CorruptionGuard
@@ -241,7 +249,7 @@ struct SnapshotManager {
         wanted.append((peer, max(index, needed)))
     }
 
-    /// Sends what was wanted as soon as it is written.
+    /// Sends the requested snapshots as soon as they are written.
     mutating func sendWantedStates(_ node: inout NodeState, _ corruption: CorruptionGuard) {
         guard !wanted.isEmpty else { return }
         guard node.core.isLeader else { return wanted.removeAll() }
@@ -259,8 +267,8 @@ struct SnapshotManager {
 
     func isRemoving(_ index: LogIndex) -> Bool { removing.contains(index) }
 
-    /// Whether a snapshot from the leader may take this member's state's place. While one of its own is
-    /// written, that would be given the same name.
+    /// Whether a snapshot from the leader may replace this member's state for a resync. It may not
+    /// while this member writes its own, which could get the same name.
     func replacesState(
         _ mark: SnapshotMark, _ node: borrowing NodeState, _ corruption: CorruptionGuard
     ) -> Bool {
@@ -275,7 +283,7 @@ struct SnapshotManager {
     mutating func installIncoming(_ mark: SnapshotMark, _ node: inout NodeState) {
         guard let snapshot = incoming else { return }
         incoming = nil
-        // One of the same entry was replaced by name.
+        // A snapshot with the same index has the same name, so its file was already replaced.
         if self.mark.position.index != mark.position.index {
             obsolete.append(self.mark.position.index)
         }
@@ -289,8 +297,8 @@ struct SnapshotManager {
 
     mutating func discardIncoming(_ mark: SnapshotMark, _ node: inout NodeState) {
         incoming = nil
-        // While this member writes one itself, it may be of the same name; and it may be the one
-        // that a crash would fall back on.
+        // Keep the file if this member is writing a snapshot, which may get the same name, or if
+        // recovery from a crash could need it.
         if mark.position.index != node.core.snapshot.position.index, !isWriting,
             !isStreaming(mark.position.index),
             !obsolete.contains(mark.position.index)
@@ -301,8 +309,9 @@ struct SnapshotManager {
 
     // MARK: - Removal
 
-    /// Until the newest snapshot's place in the log is on disk, a crash would fall back on an older
-    /// snapshot. After a restart even the log's base may be in the system's memory alone.
+    /// Removes older snapshots once the newest one's position in the log is durable. Until then,
+    /// recovery from a crash would need an older one. After a restart, even the log's base may be
+    /// only in the page cache.
     mutating func removeObsoleteSnapshots(_ node: inout NodeState) {
         guard !obsolete.isEmpty, node.core.isRecoveryDurable,
             node.core.durableIndex >= mark.position.index
@@ -329,6 +338,7 @@ struct SnapshotManager {
         removing.removeAll { $0 == index }
     }
 
-    /// Operations with an id from here on are removals of old snapshots, nobody waits for them.
+    /// Disk operations with an ID from this value on remove old snapshots. The log does not wait
+    /// for them.
     static let removalOperationBase: UInt64 = 1 << 63
 }

@@ -2,23 +2,23 @@ import Bounds
 import DurableLog
 import KVCore
 
-/// The bytes of a snapshot file, encoded and compressed piece by piece. Every stream of one job
-/// yields the same bytes.
+/// The bytes of a snapshot file, encoded and compressed in chunks. Every stream of one job yields
+/// the same bytes.
 public struct SnapshotStream: ~Copyable {
     private let job: SnapshotJob
     private var writer = SnapshotFileWriter()
     private var encoder: SnapshotEncoder
     private var pieceCount = 0
-    /// Whether the last piece has been returned.
+    /// Whether the last chunk has been returned.
     private(set) var isFinished = false
 
-    /// A stream at its beginning.
+    /// Creates a stream at the start of the job's snapshot.
     public init(_ job: SnapshotJob) {
         self.job = job
         encoder = SnapshotEncoder(job.view, blockBytes: job.blockBytes)
     }
 
-    /// The next piece; nil after the last.
+    /// Returns the next chunk, or nil after the last.
     public mutating func next() -> [UInt8]? {
         guard !isFinished else { return nil }
         pieceCount += 1

@@ -4,13 +4,13 @@ struct HeldWatchRequests {
     private struct Stream {
         var messages: [[UInt8]] = []
         var byteCount: Int = 0
-        /// How many of the messages came before the round in progress.
+        /// The number of messages that arrived before the current round began.
         var covered: Int = 0
     }
 
-    /// What a message costs besides its bytes.
+    /// The memory overhead of a message, in addition to its bytes.
     private static let overheadBytes: Int = 64
-    /// What a stream may hold although others have used up the limit.
+    /// The bytes that a stream may hold even if other streams have exhausted the limit.
     private static let guaranteedBytes: Int = 2 << 10
 
     private var byStream: [WatchStreamID: Stream] = [:]
@@ -20,7 +20,7 @@ struct HeldWatchRequests {
 
     func contains(_ stream: WatchStreamID) -> Bool { byStream[stream] != nil }
 
-    /// Returns false if the stream holds too much.
+    /// Holds a message, or returns false if the stream has exceeded its limit.
     mutating func append(_ message: [UInt8], on stream: WatchStreamID, limit: Int) -> Bool {
         let cost: Int = message.count + Self.overheadBytes
         let own: Int = byStream[stream]?.byteCount ?? 0

@@ -29,7 +29,8 @@ struct WatchManager: ~Copyable {
             : progressDeadline
     }
 
-    /// Watchers that are behind wait in the history, which costs no memory.
+    /// Whether lagging watchers may catch up now. Waiting costs no memory, because their events
+    /// stay in the history.
     private func mayCatchUp(_ node: borrowing NodeState) -> Bool {
         watchersAreBehind && !outbox.isBacklogged && !hub.isBusy && !node.queue.isMemoryFull
     }
@@ -48,11 +49,12 @@ struct WatchManager: ~Copyable {
         _ = held.remove(stream)
     }
 
-    /// Runs on the timer rather than on each close, because a connection closes many streams at once.
+    /// Runs on the timer rather than on each close, because a connection closes many streams at
+    /// once.
     mutating func sweepClosedStreams() { hub.sweep() }
 
     mutating func failAll(_ error: EtcdError, _ node: inout NodeState) {
-        // Also those whose first watch waits for an answer.
+        // Include the streams whose first watch is waiting for a read round.
         for stream in Set(hub.streamIDs).union(held.streams).sorted() {
             hub.closeStream(stream)
             node.effects.append(.watchFailed(stream, error))
@@ -102,9 +104,10 @@ struct WatchManager: ~Copyable {
         reads.pending.add(watchOn: stream, by: principal, deadline: node.ownDeadline)
     }
 
-    /// Returns false if the request must wait, because only possibly stale state denies it.
+    /// Executes a watch request. Returns false if it must wait, because only possibly stale state
+    /// denies it.
     ///
-    /// - Parameter isCertain: whether this member's state is no older than the request.
+    /// - Parameter isCertain: Whether this member's state is at least as new as the request.
     private mutating func carryOut(
         _ request: WatchRequest, on stream: WatchStreamID, by principal: Principal?,
         isCertain: Bool, _ node: borrowing NodeState
@@ -127,8 +130,9 @@ struct WatchManager: ~Copyable {
         return true
     }
 
-    /// Continues a held stream. This member's state is now as new as the requests that came before the
-    /// round, unless no leader was found in time. Clients match responses to requests by their order.
+    /// Continues a held stream. This member's state is now as new as the requests that arrived
+    /// before the round, unless no leader was found in time. Clients match responses to requests by
+    /// their order.
     mutating func roundEnded(
         on stream: WatchStreamID, by principal: Principal?, isConfirmed: Bool,
         _ node: borrowing NodeState, _ reads: inout ReadPath
@@ -137,7 +141,7 @@ struct WatchManager: ~Copyable {
         guard let (messages, covered) = held.remove(stream) else { return }
         for (index, bytes) in messages.enumerated() {
             guard let request = try? WatchRequest(decoding: bytes[...]) else {
-                preconditionFailure("a request is decoded before it is held")
+                preconditionFailure("a held watch request must be decodable")
             }
             let isCertain: Bool = isConfirmed && index < covered
             if carryOut(request, on: stream, by: principal, isCertain: isCertain, node) { continue }
@@ -154,7 +158,7 @@ struct WatchManager: ~Copyable {
         hub.refuse(stream: stream, error.watchReason, into: &outbox.deliveries)
     }
 
-    /// Rights have changed: nobody goes on watching what they may not read any more.
+    /// Cancels the watches whose users have lost read permission after an auth change.
     mutating func reviewPermissions(_ node: inout NodeState) {
         hub.endForbidden(by: node.store, into: &outbox.deliveries)
         noteWork(&node)

@@ -4,9 +4,9 @@ import KVCore
 
 /// The hub's deliveries, encoded and handed to the shell in order, a bounded number at a time.
 struct WatchOutbox {
-    /// The hub appends here.
+    /// The new deliveries, to which the hub appends.
     var deliveries: [WatchDelivery] = []
-    /// Older deliveries, the oldest last.
+    /// The older deliveries, in reverse order.
     private var sending: [WatchDelivery] = []
 
     /// Whether the last step left deliveries unsent.

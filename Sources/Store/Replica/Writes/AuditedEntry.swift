@@ -1,36 +1,37 @@
 import KVCore
 import RaftCore
 
-/// A change that was made while users count, and who made it.
+/// A change that was made while authentication was enabled, and its author.
 public struct AuditedEntry: Sendable {
-    /// More keys of one change are counted, not named.
+    /// The maximum number of keys listed for one entry. Further keys are only counted.
     public static let maximumKeys = 100
 
-    /// The entry's place in the log.
+    /// The entry's log index.
     public let index: LogIndex
-    /// The store's revision behind it.
+    /// The store's revision after the entry.
     public let revision: Int64
-    /// What was asked, by whom.
+    /// The request and its user.
     public let envelope: Envelope
-    /// The first key that it put or deleted. Most entries have no other, and need no array.
+    /// The first key that the entry put or deleted. It is separate because most entries change only
+    /// one key, and so need no array.
     public let firstChange: KeyVersion?
-    /// The others, up to `maximumKeys` in all.
+    /// The other changed keys, up to `maximumKeys` in total.
     public let otherChanges: [KeyVersion]
-    /// How many there were.
+    /// The total number of changed keys.
     public let changeCount: Int
 }
 
 extension NodeState {
-    /// Hands out what an entry changed, for the record of who did what.
+    /// Records an entry's changes for the audit log.
     ///
-    /// - Parameter number: the store's `changeCount` before the entry.
+    /// - Parameter number: The store's `changeCount` before the entry.
     mutating func audit(_ envelope: Envelope, _ result: ApplyResult, since number: Int) {
         let count = store.changeCount - number
         switch result.outcome {
         case .failure, .nothing, .leaseGrant, .leaseCheckpoint, .leaseExpiryVoid, .memberAttributes,
             .clusterVersion, .memberReport, .forgotten:
             return
-        // They may have found nothing to change.
+        // These are audited only if they changed a key.
         case .put, .deleteRange, .largeDeletion, .txn, .leaseRevoke, .leaseExpiry:
             guard count > 0 else { return }
         case .compact, .configuration, .alarms, .resync, .auth, .will, .purged:

@@ -16,7 +16,8 @@ public struct StoreJob: Sendable {
         }
     }
 
-    /// Does the work, once. The shell hands the event, if any, to the replica.
+    /// Runs the job, which may be done only once. The shell passes the returned event, if any, to
+    /// the replica.
     public func run() -> ReplicaEvent? { work() }
 }
 
@@ -56,6 +57,6 @@ struct BackgroundApply {
     /// Whether this is the fork that was awaited.
     func awaits(_ fork: AppliedFork) -> Bool { isRunning && fork.ticket == ticket }
 
-    /// The fork or a snapshot has replaced the store.
+    /// Ends the background apply, after the fork or a snapshot has replaced the store.
     mutating func end() { isRunning = false }
 }

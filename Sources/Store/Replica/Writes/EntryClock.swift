@@ -1,29 +1,31 @@
 import KVCore
 import RaftCore
 
-/// The time that a leader gives its entries. It is there for people to read: no rule depends on it.
+/// The source of the timestamps that a leader gives its entries. They are informational, and
+/// correctness does not depend on them.
 struct EntryClock {
-    /// How far the last entry's time may be ahead: more, and a clock was wrong.
+    /// The most that the last timestamp may be ahead of the wall clock. A larger lead is treated as
+    /// a clock error.
     static let maxLeadMilliseconds: UInt64 = 10_000
 
-    /// When the clock on the wall said nought, in microseconds of this member's own clock.
+    /// The wall clock minus this member's monotonic clock, in microseconds.
     var wallOffset: Int64 = 0
-    /// The time of the newest entry in the log.
+    /// The timestamp of the newest entry in the log.
     var last: UInt64 = 0
 
-    /// What this member's clock on the wall says, in milliseconds since 1970.
+    /// Returns this member's wall clock time, in milliseconds since 1970.
     func wall(now: Microseconds) -> UInt64 {
         UInt64(clamping: (Int64(clamping: now) + wallOffset) / 1_000)
     }
 
-    /// The time for an entry that is made now: no earlier than that of the last one, unless a clock
-    /// that was far ahead has made that.
+    /// Returns the timestamp for a new entry. It is never earlier than the last one, unless that
+    /// came from a clock that was far ahead.
     func next(now: Microseconds) -> UInt64 {
         let wall = wall(now: now)
         return last > wall + EntryClock.maxLeadMilliseconds ? wall : max(wall, last)
     }
 
-    /// An entry is in the log: one that was refused moves no time.
+    /// Records the timestamp of an appended entry. A rejected proposal does not advance the clock.
     @inline(__always)
     mutating func note(_ entry: [UInt8]) {
         let time = Envelope.time(of: entry)

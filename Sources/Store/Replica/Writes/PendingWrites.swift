@@ -1,50 +1,52 @@
 import RaftCore
 
-/// A client's write on its way through the log.
+/// A client's write that has not been applied yet.
 struct PendingWrite {
-    /// Whom to answer.
+    /// The request to respond to.
     let request: RequestID
-    /// Nil for a membership change, which is never offered again.
+    /// The encoded entry, or nil for a membership change, which is never retried.
     let entry: [UInt8]?
     /// The estimated work of applying it.
     let work: Int
     let isBulk: Bool
     fileprivate var holdsWindow: Bool = true
-    /// The term of the leader that was given it; nil while no leader can commit it.
+    /// The term of the leader that the write was sent to, or nil while no leader can commit it.
     var sentTerm: Term?
-    /// Whether a snapshot was installed since it was sent. Its entry may then have gone by unseen.
+    /// Whether a snapshot was installed since the write was sent. If so, the snapshot may include
+    /// its entry.
     var mayBeInSnapshot: Bool = false
-    /// Whether a leader has refused it.
+    /// Whether a leader has rejected the write.
     var wasRefused: Bool = false
-    /// Whether it was taken back from a term that ended without a refusal.
+    /// Whether the write is being retried because its term ended, rather than because of a
+    /// rejection.
     var wasTakenBack: Bool = false
-    /// The peer URLs of a member that is to be added: its answer is about that one.
+    /// The peer URLs of a member to be added, which identify that member in the response.
     var addedURLs: [String]?
 
-    /// A write that nobody was given yet.
+    /// Creates a write that has not been sent to a leader.
     init(request: RequestID, entry: [UInt8], work: Int, isBulk: Bool) {
         (self.request, self.entry, self.work, self.isBulk) = (request, entry, work, isBulk)
     }
 
-    /// A membership change that the leader of a term was given.
+    /// Creates a membership change that was sent to the leader of a term.
     init(request: RequestID, proposedIn term: Term) {
         (self.request, entry, work, isBulk) = (request, nil, 0, false)
         sentTerm = term
     }
 
-    /// The leader that was given it has proved that it did not take it.
+    /// Records the leader's confirmation that it did not propose the write.
     mutating func noteRefused() { (sentTerm, mayBeInSnapshot, wasRefused) = (nil, false, true) }
 }
 
-/// Writes by sequence number; a write whose deadline passes is told that its outcome is unknown, or
-/// that there is no leader.
+/// The pending writes, by sequence number. At its deadline, a write fails with an unknown outcome,
+/// or definitely if no leader accepted it.
 struct PendingWrites {
     private var calls: WaitingCalls<PendingWrite>
-    /// The work of the small and of the bulk writes among them.
+    /// The total work of the small and of the bulk writes.
     private(set) var work: (small: Int, bulk: Int) = (0, 0)
 
-    /// Begins at a random number, so that a refusal meant for an earlier life of this member is none
-    /// for this one.
+    /// - Parameter firstSequence: A random number, so that a rejection sent to an earlier process
+    ///   of this member matches no write.
     init(firstSequence: UInt64) { calls = WaitingCalls(firstNumber: firstSequence) }
 
     var count: Int { calls.count }
@@ -68,20 +70,21 @@ struct PendingWrites {
         return write
     }
 
-    /// The sequences still pending, ascending.
+    /// The sequence numbers of the pending writes, in ascending order.
     var sequences: [UInt64] { calls.numbers }
 
     /// No deadline passes before this.
     var nextDeadline: Microseconds? { calls.nextDeadline }
 
-    /// Takes out a write whose deadline has passed.
+    /// Removes and returns a write whose deadline has passed.
     mutating func removeExpired(now: Microseconds) -> PendingWrite? {
         guard let write = calls.removeExpired(now: now)?.call else { return nil }
         if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
     }
 
-    /// The writes that were sent may never be seen again, so others must not wait for their deadlines.
+    /// Releases the window of all sent writes. They may have been lost, and other writes must not
+    /// wait for their deadlines.
     mutating func releaseWindowsOfSent() {
         for sequence in sequences {
             guard let write = calls[sequence], write.sentTerm != nil, write.holdsWindow else {

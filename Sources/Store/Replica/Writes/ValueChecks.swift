@@ -1,19 +1,19 @@
 import EtcdWire
 import KVCore
 
-/// What a replica needs to know about validation rules. The shell knows what a rule means, and
+/// The queries that a replica needs for validation rules. The shell interprets the rules, and
 /// validates values off the event loop.
 public struct ValueChecks: Sendable {
     let applies: @Sendable (_ key: ArraySlice<UInt8>) -> Bool
     let revision: @Sendable () -> Int64
     let isExtendedRule: @Sendable (_ text: ArraySlice<UInt8>) -> Bool
 
-    /// Creates checks.
+    /// Creates the checks from the shell's callbacks.
     ///
     /// - Parameters:
-    ///   - applies: whether the values of a key need validation.
-    ///   - revision: the newest rule that this goes by.
-    ///   - isExtendedRule: whether a text is a rule that needs cluster version 6.
+    ///   - applies: Whether the values of a key need validation.
+    ///   - revision: The revision of the rules that the shell has loaded.
+    ///   - isExtendedRule: Whether a rule needs cluster version 6.
     public init(
         applies: @escaping @Sendable (_ key: ArraySlice<UInt8>) -> Bool,
         revision: @escaping @Sendable () -> Int64,
@@ -40,7 +40,8 @@ public struct ValueChecks: Sendable {
 }
 
 extension TxnRequest {
-    /// The puts of all branches. A value that stays was validated when it was written.
+    /// The puts of all branches that have a new value. With `ignoreValue`, the existing value was
+    /// validated when it was written.
     fileprivate var newValues: [PutRequest] {
         var puts: [PutRequest] = []
         forEachWrite { write in
@@ -51,7 +52,7 @@ extension TxnRequest {
 }
 
 extension ClientRequest {
-    /// The puts whose values `ReplicaEffect.validate` asks about.
+    /// The puts whose values `ReplicaEffect.validate` must validate.
     public var newValues: [PutRequest] {
         let transaction: TxnRequest? =
             if kind == .put {
@@ -64,7 +65,7 @@ extension ClientRequest {
         return transaction?.newValues ?? []
     }
 
-    /// The request to hand in again once its values have passed the rules of this revision.
+    /// Returns the request to resubmit once its values have passed the rules of this revision.
     public func validated(byRules revision: Int64) -> ClientRequest {
         var request: ClientRequest = self
         request.extras += EntryExtras(checkedRules: revision).encode()
@@ -74,14 +75,16 @@ extension ClientRequest {
 }
 
 extension RequestFailure {
-    /// The failure for a value that breaks its rule. The error may quote the value; logs do not.
+    /// Creates the failure for a value that violates its rule. The error may quote the value, but
+    /// logs do not.
     public init(_ error: EtcdError, rejecting put: PutRequest) {
         self.init(error)
         redactedMessage =
             "martlet: \(String(decoding: put.key, as: UTF8.self)): validation rejected the value"
     }
 
-    /// The request waits briefly for the cluster version before it fails with this.
+    /// The failure for a rule that needs cluster version 6. The request first waits briefly for
+    /// that version.
     static let extendedRule = RequestFailure(
         .notCapable,
         detail: """
@@ -91,11 +94,11 @@ extension RequestFailure {
 }
 
 extension Store {
-    /// Whether a put has to be checked: there are rules, or it changes what the cluster goes by.
+    /// Whether a put may need validation: there are validation rules, or it writes a reserved key.
     @inline(__always)
     func needsCheck(_ put: PutRequest) -> Bool { hasValueRules || put.key.isReservedKey }
 
-    /// The same for a transaction.
+    /// Whether any put of a transaction may need validation.
     func needsCheck(_ txn: TxnRequest) -> Bool {
         hasValueRules || txn.success.contains(where: \.putsReservedKey)
             || txn.failure.contains(where: \.putsReservedKey)
@@ -103,7 +106,8 @@ extension Store {
 }
 
 extension ClientRequest {
-    /// The request that became an entry, to be validated again; nil if the entry has no values.
+    /// Rebuilds the request of an entry for revalidation, or returns nil if the entry has no
+    /// values.
     init?(revalidating envelope: Envelope, id: RequestID) {
         let kind: ClientRequest.Kind
         switch envelope.kind {
@@ -118,7 +122,8 @@ extension ClientRequest {
         }
         var extras = EntryExtras(decoding: envelope.extras)
         extras.checkedRules = 0
-        // A caller with an invalid token has no name either, but must be told to log in again.
+        // A caller with an invalid token has no name either, but must get the error that makes it
+        // log in again.
         let isAnonymous: Bool = envelope.user.isEmpty && envelope.authRevision == 0
         self.init(
             id: id, kind: kind, body: [UInt8](envelope.body),

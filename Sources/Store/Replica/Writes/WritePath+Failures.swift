@@ -1,7 +1,8 @@
 import DurableLog
 import RaftCore
 
-/// Writes that fail without being applied here. Each error says whether the outcome is known.
+/// Fails writes that this member has not applied. Each error indicates whether the outcome is
+/// known.
 extension WritePath {
     func failFull(_ request: RequestID, _ node: inout NodeState) {
         node.fail(request, .noSpace, detail: node.shortageDetail)
@@ -16,7 +17,7 @@ extension WritePath {
             } else {
                 node.fail(
                     write.request, .timeout,
-                    detail: "the write wasn't committed in time; its outcome is unknown")
+                    detail: "the write was not committed in time; its outcome is unknown")
             }
         }
     }
@@ -33,13 +34,14 @@ extension WritePath {
         }
     }
 
-    /// Within the client's deadline or ours: these errors say that nothing was written.
+    /// Fails a write that no leader has accepted by its deadline. These errors guarantee that
+    /// nothing was written.
     private func failUnsent(_ write: PendingWrite, _ node: inout NodeState) {
         if write.wasRefused, node.canForward || node.core.isLeader {
             node.fail(
                 write.request, .tooManyRequests,
                 detail: """
-                    the leader refused the write each time: its disk is full, or it has too many \
+                    the leader rejected every attempt: its disk is full, or it has too many \
                     unapplied writes; nothing was written
                     """)
         } else {
@@ -52,6 +54,11 @@ extension WritePath {
     func failUnknown(_ write: PendingWrite, _ node: inout NodeState) {
         node.fail(
             write.request, .timeoutDueToLeaderFailure,
-            detail: "the leader was lost while it held the write; read the key to see its outcome")
+            detail:
+                """
+                the leader was lost before it confirmed the write; read the key to check the \
+                outcome
+                """
+        )
     }
 }

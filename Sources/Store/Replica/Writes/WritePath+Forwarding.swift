@@ -3,13 +3,13 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// Writes on their way to the leader, and the retry of those that provably cannot commit.
+/// Forwards writes to the leader, and retries those that provably cannot commit.
 extension WritePath {
     mutating func sendUnsentWrites(_ node: inout NodeState) {
         for sequence in pending.sequences { send(sequence, &node) }
     }
 
-    /// Gives a write that has waited to the leader, once there is one.
+    /// Sends a waiting write to the leader, if there is one.
     private mutating func send(_ sequence: UInt64, _ node: inout NodeState) {
         guard let write = pending[sequence], write.sentTerm == nil, var entry = write.entry else {
             return
@@ -24,7 +24,7 @@ extension WritePath {
         }
     }
 
-    /// All writes of this batch, in as few frames as their size allows.
+    /// Forwards all writes of this batch, in as few frames as their size allows.
     func sendForwards(_ node: inout NodeState) {
         guard !node.forwards.isEmpty else { return }
         let entries = node.forwards
@@ -52,8 +52,8 @@ extension WritePath {
                 frame: PeerCodec.encode(.forward(term: node.core.term, envelopes: entries))))
     }
 
-    /// A follower's writes. They are proposed in the term they were meant for or not at all, which
-    /// `retryWrites` relies on.
+    /// Proposes a follower's writes, but only in the term that they were forwarded for.
+    /// `retryWrites` relies on this.
     mutating func proposeForwarded(
         _ envelopes: consuming [[UInt8]], term: Term, from peer: MemberID, _ node: inout NodeState
     ) {
@@ -69,7 +69,8 @@ extension WritePath {
                     .peerFault(peer, PeerFault(reason: "a forwarded entry is invalid")))
                 return
             }
-            // A member that can't apply what it said of itself says it again and again.
+            // Drop known attributes, because a member that cannot apply its own announcement
+            // repeats it indefinitely.
             if envelope.kind == .memberAttributes,
                 let attributes = MemberAttributes.decode(envelope.body), node.knows(attributes)
             {
@@ -95,10 +96,11 @@ extension WritePath {
         node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(.forwardRefused(refusal))))
     }
 
-    /// The leader proved that it didn't propose these: they are offered again, to whoever leads then.
+    /// Handles the leader's confirmation that it did not propose these writes. They are retried
+    /// with the leader at that time.
     mutating func forwardsRefused(_ refusal: PeerMessage.ForwardRefusal, _ node: inout NodeState) {
         for sequence in refusal.sequences {
-            // A refusal without a term may be about the offer that was taken back.
+            // A rejection without a term may refer to the attempt of an earlier term.
             guard let write = pending[sequence], let sentTerm = write.sentTerm, write.entry != nil,
                 refusal.reason.map({ $0.term == sentTerm }) ?? !write.wasTakenBack
             else { continue }
@@ -109,7 +111,8 @@ extension WritePath {
                         detail: "the leader's disk is full, and no other member has taken over")
                 }
             } else if node.log.isShortOfRoom {
-                // Nobody will take it soon: who has room leads, and this leader refuses.
+                // A retry would not help: a member with disk space would be the leader, and this
+                // leader rejects the write.
                 if let write = pending.remove(sequence) { failFull(write.request, &node) }
             } else {
                 pending.update(sequence) { $0.noteRefused() }
@@ -118,8 +121,9 @@ extension WritePath {
         offerAgainSoon(node)
     }
 
-    /// The first entry of `term` is about to be applied, so all committed entries of earlier terms
-    /// have been. A write that was not among them can never commit, and is offered again.
+    /// Retries the writes of earlier terms, just before the first entry of `term` is applied. All
+    /// committed entries of those terms have been applied, so a write that was not among them can
+    /// never commit.
     mutating func retryWrites(sentBefore term: Term, _ node: inout NodeState) {
         for sequence in pending.sequences {
             guard let write = pending[sequence], let sentTerm = write.sentTerm, sentTerm < term
@@ -134,7 +138,8 @@ extension WritePath {
         }
     }
 
-    /// This member has skipped entries, among which any write that was sent may be.
+    /// Marks all sent writes as possibly committed, because the installed snapshot may include
+    /// them.
     mutating func snapshotInstalled(_ node: inout NodeState) {
         for sequence in pending.sequences {
             pending.update(sequence) { $0.mayBeInSnapshot = $0.sentTerm != nil }
@@ -147,10 +152,10 @@ extension WritePath {
         offerAgainAt = min(offerAgainAt, node.now + Self.offerIntervalMicroseconds)
     }
 
-    /// Pause between two offers of a write that was refused.
+    /// The delay before a rejected write is retried.
     static let offerIntervalMicroseconds: Microseconds = 50_000
 
-    /// Offers refused writes again when their time has come.
+    /// Retries the rejected writes once their delay has passed.
     mutating func offerAgain(_ node: inout NodeState) {
         guard node.now >= offerAgainAt else { return }
         offerAgainAt = .max
@@ -159,8 +164,8 @@ extension WritePath {
 }
 
 extension EntryKind {
-    /// Whether a follower may ask the leader to propose such an entry. The rest is the leader's own:
-    /// what consensus itself must know of, and what its clock decides.
+    /// Whether a follower may forward this kind of entry. Only the leader creates the others,
+    /// because they concern Raft itself or depend on the leader's clock.
     fileprivate var isForwarded: Bool {
         switch self {
         case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .leaseCheckpoint,

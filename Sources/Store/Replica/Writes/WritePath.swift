@@ -6,15 +6,15 @@ import RaftCore
 
 /// The write path, in the order in which an admitted put passes through it.
 ///
-/// Invariants: at most one offer of a write can commit, and its client gets exactly one response,
+/// Invariants: at most one attempt of a write can commit, and its client gets exactly one response,
 /// which comes from this member's own apply unless it is an error.
 struct WritePath {
     /// Writes that wait for their entry to be applied, membership changes included.
     var pending: PendingWrites
-    /// Makes space for writes, and slows them down while it cannot.
+    /// Frees space for writes, and throttles them while it cannot.
     var compactor: Compactor
     var backlog: ApplyBacklog = ApplyBacklog()
-    /// When writes that a leader refused are offered again; `.max` while there is none.
+    /// When to retry the writes that a leader rejected; `.max` while there are none.
     var offerAgainAt: Microseconds = .max
     private let valueChecks: ValueChecks?
 
@@ -72,12 +72,12 @@ struct WritePath {
             propose(.leaseRevoke, body, for: request, &node)
         case .range, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .hashKV,
             .barrier, .probe, .changeMembership, .member, .moveLeader, .alarm, .auth, .memory:
-            preconditionFailure("reads and changes of the membership take another way")
+            preconditionFailure("reads and membership changes must not be routed to the write path")
         }
     }
 
-    /// The id is chosen and the time to live raised before the entry exists: apply sees neither
-    /// entropy nor the election timeout.
+    /// Chooses the lease ID and raises the TTL to the minimum before creating the entry, because
+    /// apply must not depend on randomness or the election timeout.
     private mutating func acceptGrant(
         _ request: ClientRequest, _ node: inout NodeState
     ) throws(RequestFailure) {
@@ -91,15 +91,16 @@ struct WritePath {
         propose(.leaseGrant, bytes[...], for: request, &node)
     }
 
-    /// Has the values validated if a rule applies to them. The entry says which rules were in force.
+    /// Proposes a write, or first requests validation if a rule applies to its values. The entry
+    /// records the revision of the rules.
     @inline(never)
     mutating func proposeChecked(
         _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest,
         writing transaction: TxnRequest, _ node: inout NodeState
     ) throws(RequestFailure) {
-        // A caller without permission causes no validation, and learns nothing about the rules.
-        // Apply checks indirect permissions only after the rules, so a write that it has sent back must
-        // be validated in any case, or it would be sent back for ever.
+        // A caller without permission triggers no validation, and learns nothing about the rules.
+        // Apply checks indirect permissions only after the rules, so a write that it has returned
+        // must always be validated, or it would be returned forever.
         guard !request.isValidated, let valueChecks,
             request.isRevalidation || node.store.allows(transaction, to: request.principal)
         else { return propose(kind, body, for: request, &node) }
@@ -116,9 +117,9 @@ struct WritePath {
 
     // MARK: - 2. Propose, forward, or wait
 
-    /// Starts a write, or queues it until its window has room.
+    /// Starts a write, or queues it until its window is open.
     ///
-    /// - Parameter keys: what it may visit through ranges and leases, if that is known.
+    /// - Parameter keys: The number of keys that it may visit through ranges and leases, if known.
     mutating func propose(
         _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest, keys: Int? = nil,
         _ node: inout NodeState
@@ -162,22 +163,22 @@ struct WritePath {
         pending.add(write, deadline: deadline)
     }
 
-    /// What became of a write that was to leave this member's hands.
+    /// The result of an attempt to propose or forward a write.
     enum Offer {
-        /// It is in this member's log, or on its way to the leader.
+        /// The write is in this member's log, or is being forwarded to the leader.
         case sent
-        /// This leader has too many unapplied entries. The write is offered again shortly.
+        /// This leader has too many unapplied entries. The write is retried shortly.
         case busy
         /// This member's disk is full.
         case noSpace
-        /// There is no leader that could be given it.
+        /// No leader can accept the write now.
         case mustWait
     }
 
-    /// Gives a write that cannot commit so far to the leader, if there is one.
+    /// Proposes or forwards a write. No earlier attempt of it may still be able to commit.
     mutating func offer(_ entry: [UInt8], work: Int, _ node: inout NodeState) -> Offer {
         if node.core.isLeader {
-            // While leadership is being handed over the write waits for who has room.
+            // During a leadership transfer, the write waits for a leader with disk space.
             if node.log.isShortOfRoom, !node.core.isTransferring { return .noSpace }
             switch proposeWrite(entry, work: work, from: node.id, &node) {
             case .accepted: return .sent
@@ -188,7 +189,7 @@ struct WritePath {
                 return .mustWait
             }
         }
-        // A member that has fallen behind couldn't tell what became of the write.
+        // A member that cannot follow the log would never learn the write's outcome.
         if node.isBehindOnFullDisk { return .noSpace }
         guard node.canForward else { return .mustWait }
         node.forwards.append(entry)
@@ -220,8 +221,8 @@ struct WritePath {
 extension NodeState {
     func isBulk(_ work: Int) -> Bool { work > settings.scheduling.smallRequestWork }
 
-    /// An entry of this member's, of the version that all members know. A leader gives it its time, also
-    /// if another member has made it.
+    /// Encodes an entry from this member, in a format that the cluster version allows. The leader
+    /// sets the timestamp, also for forwarded entries.
     mutating func makeEntry(
         _ kind: EntryKind, sequence: UInt64 = 0, by principal: Principal? = nil,
         extras: [UInt8] = [], _ body: ArraySlice<UInt8>
@@ -255,7 +256,8 @@ extension NodeState {
         return result
     }
 
-    /// Proposes an entry nobody waits for; it may be lost, and is proposed again when it matters.
+    /// Proposes an entry that no client waits for. It may be lost, so the caller must propose it
+    /// again if necessary.
     mutating func proposeInternal(_ kind: EntryKind, _ body: [UInt8]) {
         let entry = makeEntry(kind, body[...])
         if core.isLeader {
