@@ -1,25 +1,26 @@
 import TestSupport
 
-/// Makes and runs the cases of one target.
+/// Generates and runs the test cases of one target.
 public struct Fuzzer {
-    /// The surface.
+    /// The code under test.
     public let target: any FuzzTarget
-    /// The seed of every case.
+    /// The seed from which every case is derived.
     public let seed: UInt64
-    /// Cases made so far.
+    /// The number of cases generated so far.
     public private(set) var caseCount = 0
-    /// How many of the cases run the target took for valid.
+    /// The number of cases that the target accepted as valid input.
     public private(set) var acceptedCount = 0
-    /// Inputs to start from: seeds, corpus, and inputs that led to something new.
+    /// The inputs to mutate: the seeds, the corpus, and inputs that produced new behaviour.
     private var pool: [[UInt8]]
     private let startCount: Int
     private var features: Set<UInt64> = []
     private var nextKept = 0
 
-    /// Kept inputs that led to something new; later ones replace older ones.
+    /// The limit on inputs kept for their new behaviour. Newer inputs replace older ones.
     static let maximumKept = 2_048
 
-    /// A fuzzer that starts from the target's own seeds and a corpus, whose order counts.
+    /// Creates a fuzzer that starts from the target's seeds and a corpus. The order of the corpus
+    /// affects the cases.
     public init(_ target: any FuzzTarget, seed: UInt64, corpus: [[UInt8]] = []) {
         self.target = target
         self.seed = seed
@@ -27,26 +28,26 @@ public struct Fuzzer {
         startCount = pool.count
     }
 
-    /// Features of behaviour seen so far.
+    /// The number of distinct behaviour features seen so far.
     public var featureCount: Int { features.count }
 
-    /// Inputs kept because they led to something new.
+    /// The inputs that were kept because they produced new behaviour.
     public var kept: ArraySlice<[UInt8]> { pool[startCount...] }
 
-    /// Makes the next case: first what the fuzzer started from, as it is, then damaged inputs.
+    /// Returns the next case: first the unchanged seeds and corpus, then mutated inputs.
     public mutating func nextCase() -> [UInt8] {
         defer { caseCount += 1 }
         guard caseCount >= startCount else { return pool[caseCount] }
         let caseSeed = seed &+ UInt64(caseCount) &* 0x9e37_79b9_7f4a_7c15
         var mutator = Mutator(seed: caseSeed, pool: pool, tokens: target.tokens)
-        // What was kept last is nearest to what nobody has seen.
+        // The most recently kept inputs are the most likely to reach new behaviour.
         let isRecent = pool.count > startCount && mutator.once(in: 3)
         let base =
             isRecent ? pool[pool.count - 1 - mutator.below(min(32, kept.count))] : mutator.other()
         return target.mutate(base, &mutator)
     }
 
-    /// Runs a case and learns from what it led to.
+    /// Runs a case, and keeps its input if it produces new behaviour.
     public mutating func run(_ input: [UInt8]) throws(PropertyBreach) {
         let behaviour = try target.run(input)
         if behaviour.isAccepted { acceptedCount += 1 }
@@ -61,9 +62,9 @@ public struct Fuzzer {
         }
     }
 
-    /// Makes and runs cases until `count` are done; `before` hears of each before it runs.
+    /// Generates and runs cases until `count` have run. Calls `before` ahead of each case.
     ///
-    /// - Throws: the first breach, with the case.
+    /// - Throws: The first property violation, with its case.
     public mutating func run(
         cases count: Int, before: (Int, [UInt8]) -> Void = { _, _ in }
     ) throws(FuzzFailure) {
@@ -81,7 +82,7 @@ public struct Fuzzer {
     }
 }
 
-/// A case in which a property didn't hold.
+/// A case that violated a property.
 public struct FuzzFailure: Error, CustomStringConvertible {
     /// The target's name.
     public let target: String
@@ -89,18 +90,18 @@ public struct FuzzFailure: Error, CustomStringConvertible {
     public let seed: UInt64
     /// The case's number under that seed.
     public let number: Int
-    /// The case.
+    /// The input of the case.
     public let input: [UInt8]
-    /// What didn't hold.
+    /// The violated property.
     public let breach: PropertyBreach
 
-    /// What is needed to repeat it.
+    /// The failure, with everything needed to reproduce it.
     public var description: String {
         "\(target), seed \(seed), case \(number): \(breach); input \(hexadecimal(input))"
     }
 }
 
-/// Two digits a byte.
+/// Encodes bytes as lowercase hexadecimal digits.
 public func hexadecimal(_ bytes: [UInt8]) -> String {
     let digits = Array("0123456789abcdef".utf8)
     return String(

@@ -1,104 +1,104 @@
-//  Fuzzing: hostile bytes against every decoder that bytes from outside reach.
+// Fuzzing: malformed input for every decoder of external data.
 //
-//  A `FuzzTarget` is one surface: it knows inputs that make sense, how to damage them so that what
-//  stands behind a length or a checksum is still reached, and what must hold whatever the bytes
-//  are. `Fuzzer` makes cases of it: the same target, corpus and seed give the same cases on every
-//  machine. The tests run a bounded number of them; `kvfuzz` runs as many as it is told to.
+// A `FuzzTarget` covers one decoder. It supplies valid inputs, mutates them so that the code
+// guarded by lengths and checksums is still reached, and checks the properties that must hold for
+// any input. `Fuzzer` generates the cases: the same target, corpus and seed give the same cases on
+// every machine. The tests run a fixed number of cases, and `kvfuzz` runs any number.
 //
-//  What it promises
-//  - A case is a byte string and nothing else: time, piece sizes and answers are derived from it,
-//    so a file is all that a find needs to be repeated.
-//  - The code under test is the production code, unchanged.
+// Guarantees
+// - A case is only a byte string. Times, chunk sizes and responses are derived from it, so one file
+//   reproduces a failure.
+// - The code under test is the unmodified production code.
 //
-//  What it doesn't do
-//  - It doesn't catch traps: they end the process. `kvfuzz` therefore runs the cases in a child
-//    process which notes each case before it runs it.
-//  - It doesn't measure code coverage. Instead each target tells what a case led to, and inputs
-//    that led to something new are kept to be damaged further.
+// Limits
+// - Traps are not caught and end the process. `kvfuzz` therefore runs the cases in a child process,
+//   which records each case before running it.
+// - Code coverage is not measured. Instead, each target reports the behaviour of a case, and inputs
+//   that produce new behaviour are kept and mutated further.
 
-/// One surface that bytes from outside reach.
+/// A decoder of external input, with its seeds, mutations and properties.
 public protocol FuzzTarget: Sendable {
-    /// Names the target on the command line and its folder in the corpus.
+    /// The target's name on the command line, and the name of its corpus directory.
     var name: String { get }
-    /// What is fuzzed and what must hold, in a line or two.
+    /// A short description of the input and the checked properties.
     var summary: String { get }
-    /// Byte strings that come up in the format, for splicing in.
+    /// Byte strings that are common in the format, for the mutator to insert.
     var tokens: [[UInt8]] { get }
-    /// Inputs made by our own encoders and by real exchanges.
+    /// Returns valid inputs, from Martlet's encoders and from real exchanges.
     func seeds() -> [[UInt8]]
-    /// A damaged version of an input that keeps as much of the format as it likes.
+    /// Returns a mutated copy of an input. The target decides how much of the format to preserve.
     func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8]
-    /// Runs the code under test on an input and checks what must hold.
+    /// Runs the code under test on an input and checks the target's properties.
     ///
-    /// - Throws: the property that doesn't hold.
+    /// - Throws: The violated property.
     func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour
 }
 
 extension FuzzTarget {
-    /// None.
+    /// No tokens, by default.
     public var tokens: [[UInt8]] { [] }
 
-    /// Bytes without structure.
+    /// Mutates the input as unstructured bytes, by default.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         mutator.damage(input)
     }
 }
 
-/// Something that must hold and did not.
+/// A violation of a property that must hold for every input.
 public struct PropertyBreach: Error, Equatable, CustomStringConvertible {
-    /// What should have held.
+    /// The violated property.
     public let property: String
-    /// What was seen instead.
+    /// The observed behaviour.
     public let seen: String
 
-    /// A breach from what should have held and what was seen.
+    /// Creates a violation of `property`, with the observed behaviour.
     public init(_ property: String, seen: String = "") {
         self.property = property
         self.seen = seen
     }
 
-    /// Both in one line.
+    /// The property and the observed behaviour on one line.
     public var description: String { seen.isEmpty ? property : "\(property): \(seen)" }
 }
 
-/// Fails unless the condition holds.
+/// Throws a violation of `property` unless the condition holds.
 public func require(
     _ condition: Bool, _ property: @autoclosure () -> String, _ seen: @autoclosure () -> String = ""
 ) throws(PropertyBreach) {
     guard condition else { throw PropertyBreach(property(), seen: seen()) }
 }
 
-/// What a case led to, as far as it tells cases apart.
+/// The observable behaviour of a case, used to distinguish it from other cases.
 public struct Behaviour: Equatable, Sendable {
-    /// Whether the input was taken for valid.
+    /// Whether the input was accepted as valid.
     public var isAccepted: Bool
-    /// The kinds of things that happened.
+    /// The kinds of events that occurred.
     public var trace: BehaviourTrace
 
-    /// A behaviour in which what `trace` gathered happened.
+    /// Creates a behaviour with the events recorded in `trace`.
     public init(isAccepted: Bool, _ trace: BehaviourTrace = BehaviourTrace()) {
         self.isAccepted = isAccepted
         self.trace = trace
     }
 }
 
-/// Gathers the kinds of things that happened: each, each behind which other, and how often by
-/// magnitude. A case that shows one nobody has seen is worth keeping.
+/// Records the features of a case: each kind of event, each pair of consecutive kinds, and the
+/// magnitude of each kind's count. The fuzzer keeps a case that has a new feature.
 public struct BehaviourTrace: Equatable, Sendable {
     private var counts: [String: Int] = [:]
     private var last: UInt64 = 0
     private(set) var features: Set<UInt64> = []
 
-    /// Nothing happened yet.
+    /// Creates an empty trace.
     public init() {}
 
-    /// Notes that something of this kind happened: the kind of an event or error, never contents.
+    /// Records an event or error. `kind` must name its category and contain no input data.
     public mutating func note(_ kind: String) {
         let count = counts[kind, default: 0] + 1
         counts[kind] = count
         let hash = stableHash(kind)
         features.insert(last &* 31 ^ hash)
-        // The first, second, fourth and so on are news; each is a feature of its own.
+        // The first, second, fourth, eighth… occurrence is each a separate feature.
         if count & (count - 1) == 0 {
             features.insert(hash &+ UInt64(count) &* 0x9e37_79b9_7f4a_7c15)
         }
@@ -106,12 +106,12 @@ public struct BehaviourTrace: Equatable, Sendable {
     }
 }
 
-/// FNV-1a: unlike `Hasher` the same on every run.
+/// Returns the FNV-1a hash of a string. Unlike `Hasher`, it is the same in every process.
 public func stableHash(_ text: String) -> UInt64 {
     stableHash(Array(text.utf8))
 }
 
-/// FNV-1a: unlike `Hasher` the same on every run.
+/// Returns the FNV-1a hash of bytes. Unlike `Hasher`, it is the same in every process.
 public func stableHash(_ bytes: [UInt8]) -> UInt64 {
     bytes.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01b3 }
 }

@@ -1,37 +1,37 @@
 import TestSupport
 
-/// Damages byte strings. Everything it does follows from its seed.
+/// Mutates byte strings, deterministically for a given seed.
 public struct Mutator {
-    /// Where all decisions come from.
+    /// The source of all random decisions.
     public var random: Seeded
     /// Inputs to splice with.
     let pool: [[UInt8]]
-    /// Strings of the format to splice in.
+    /// Byte strings of the format, for insertion.
     let tokens: [[UInt8]]
-    /// No input grows beyond this.
+    /// The maximum size of a mutated input.
     static let maximumBytes = 1 << 16
 
-    /// A mutator for one case.
+    /// Creates a mutator for one case.
     public init(seed: UInt64, pool: [[UInt8]] = [], tokens: [[UInt8]] = []) {
         random = Seeded(seed: seed)
         self.pool = pool
         self.tokens = tokens
     }
 
-    /// A number from 0 up to below `bound`, which must be positive.
+    /// Returns a random number in `0..<bound`. `bound` must be positive.
     public mutating func below(_ bound: Int) -> Int {
         Int(random.next().multipliedFullWidth(by: UInt64(bound)).high)
     }
 
-    /// True once in `count` times.
+    /// Returns true with a probability of 1 in `count`.
     public mutating func once(in count: Int) -> Bool { below(count) == 0 }
 
-    /// A byte string without meaning.
+    /// Returns `count` random bytes.
     public mutating func bytes(_ count: Int) -> [UInt8] {
         (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
     }
 
-    /// A number that decoders tend to get wrong: near zero, near powers of two, or any.
+    /// Returns a random number, biased towards edge cases: near zero or near a power of two.
     public mutating func number() -> UInt64 {
         switch below(6) {
         case 0: UInt64(below(4))
@@ -43,10 +43,10 @@ public struct Mutator {
         }
     }
 
-    /// Another input of the pool, or an empty one.
+    /// Returns a random input from the pool, or an empty input if the pool is empty.
     public mutating func other() -> [UInt8] { pool.isEmpty ? [] : pool[below(pool.count)] }
 
-    /// One to five blows at a byte string that know nothing of its structure.
+    /// Applies one to five mutations that ignore the input's structure.
     public mutating func damage(_ input: [UInt8]) -> [UInt8] {
         var bytes = input
         for _ in 0...below(5) { strike(&bytes) }
@@ -105,7 +105,7 @@ public struct Mutator {
         }
     }
 
-    /// A base-128 integer, not always in its shortest form.
+    /// Encodes a varint, occasionally in an overlong form.
     public mutating func varint(_ value: UInt64) -> [UInt8] {
         var out: [UInt8] = []
         var rest = value
@@ -118,7 +118,8 @@ public struct Mutator {
         return out + [UInt8](repeating: 0x80, count: below(4)) + [0]
     }
 
-    /// Changes a list: elements are lost, doubled, moved, taken from another list or changed.
+    /// Mutates a list by removing, duplicating, swapping or changing elements, or by inserting
+    /// elements of `others`.
     public mutating func rearrange<Element>(
         _ list: inout [Element], from others: [Element] = [],
         change: (inout Element, inout Mutator) -> Void

@@ -1,12 +1,13 @@
-//  Simulation: a cluster of production members in a world made of one seed.
+// Simulation: a cluster of production members under faults derived from one seed.
 //
-//  `World` runs `Replica`, with the log, the map and the codecs it is made of, in one thread and in
-//  virtual time. Disks, links, clocks and clients are simulated; nothing else is. The same seed
-//  gives the same history, to the last byte, on any machine.
+// `World` runs `Replica`, including its log, store and codecs, on one thread and in virtual time.
+// Only disks, links, clocks and clients are simulated. The same seed gives the same history, byte
+// for byte, on any machine.
 //
-//  - `World/`: time, members, disks, links, faults.
-//  - `Clients/`: what clients do, and the oracle that knows what they may see.
-//  - `Checks/`: the invariants, one file each, looked at after each event.
-//  - `Triage/`: running many seeds, telling the story of one, making it shorter.
+// - `Run/`: time, members, disks, links and faults.
+// - `Clients/`: the workload, and the oracle that checks the responses.
+// - `Checks/`: the invariants, one per file, checked after each event.
+// - `Restore/`: runs that restore a backup on several members.
+// - `Triage/`: crash points, and the simplifications that shrink a failing seed.
 //
-//  docs/internals/testing.md explains the world and its limits.
+// docs/internals/testing.md describes the simulator and its limits.

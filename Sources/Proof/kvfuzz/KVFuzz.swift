@@ -2,24 +2,24 @@ import ArgumentParser
 import Foundation
 import Fuzzing
 
-/// Runs fuzz targets for as long as wanted, and repeats what they found.
+/// Runs fuzz targets for any number of cases, and replays failures.
 @main
 struct KVFuzz: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvfuzz",
-        abstract: "Feeds hostile bytes to Martlet's decoders and checks what must hold.",
+        abstract: "Fuzzes Martlet's decoders and checks their properties.",
         subcommands: [ListCommand.self, RunCommand.self, ReplayCommand.self, CorpusCommand.self])
 
-    /// The target of a name, or an error that says which there are.
+    /// Returns the target with this name, or throws an error that lists the targets.
     static func target(_ name: String) throws -> any FuzzTarget {
         guard let target = Targets.named(name) else {
             let names = Targets.all.map(\.name).joined(separator: ", ")
-            throw ValidationError("there is no target \"\(name)\"; there are \(names)")
+            throw ValidationError("unknown target \"\(name)\"; choose one of \(names)")
         }
         return target
     }
 
-    /// The committed inputs of a target, by name of the file; none if there is no folder.
+    /// Returns a target's corpus, sorted by file name. It is empty if the directory does not exist.
     static func corpus(_ folder: String, _ target: String) -> [[UInt8]] {
         let path = folder + "/" + target
         let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
@@ -31,12 +31,12 @@ struct KVFuzz: ParsableCommand {
     }
 }
 
-/// What cases are made from.
+/// The options that determine the generated cases.
 struct CaseOptions: ParsableArguments {
-    @Option(help: "Seed of every case.")
+    @Option(help: "The seed from which all cases are derived.")
     var seed: UInt64 = 1
 
-    @Option(help: "Folder with a folder of inputs for each target.")
+    @Option(help: "The corpus directory, with one subdirectory per target.")
     var corpus = "Tests/Proof/FuzzingTests/Corpus"
 
     func fuzzer(_ name: String) throws -> Fuzzer {
@@ -46,7 +46,7 @@ struct CaseOptions: ParsableArguments {
 
 struct ListCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Names the targets and what must hold for them.")
+        commandName: "list", abstract: "Lists the targets and their properties.")
 
     func run() {
         for target in Targets.all { print("\(target.name): \(target.summary)") }
@@ -60,14 +60,14 @@ struct ReplayCommand: ParsableCommand {
     @Argument(help: "Name of the target.")
     var target: String
 
-    @Argument(help: "A file, or the number of a case under the seed.")
+    @Argument(help: "A file with the input, or the number of a case for this seed.")
     var input: String
 
     @OptionGroup var options: CaseOptions
 
     func run() throws {
         if let number = Int(input) {
-            // A case may build on what earlier ones led to, so these run as well.
+            // A case may be derived from earlier ones, so run those first.
             var fuzzer = try options.fuzzer(target)
             try fuzzer.run(cases: number)
             let bytes = fuzzer.nextCase()
@@ -84,15 +84,15 @@ struct ReplayCommand: ParsableCommand {
 struct CorpusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "corpus",
-        abstract: "Writes seeds, and the shortest inputs that led to something new, to a folder.")
+        abstract: "Writes the seeds and the shortest inputs with new behaviour to the corpus.")
 
     @Argument(help: "Name of the target.")
     var target: String
 
-    @Option(help: "Cases to look among.")
+    @Option(help: "The number of cases to run.")
     var cases = 20_000
 
-    @Option(help: "Inputs to write beside the seeds.")
+    @Option(help: "The maximum number of inputs to write in addition to the seeds.")
     var limit = 12
 
     @OptionGroup var options: CaseOptions

@@ -2,7 +2,7 @@ import ArgumentParser
 import Foundation
 import Fuzzing
 
-/// Runs cases in a child process, so that one that ends the process is known and kept.
+/// Runs cases in a child process, so that a case that crashes it can be identified and saved.
 struct RunCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run", abstract: "Runs cases of one target, or of all.")
@@ -13,7 +13,7 @@ struct RunCommand: ParsableCommand {
     @Option(help: "How many cases to run.")
     var cases = 100_000
 
-    @Option(help: "Where a case that fails is written.")
+    @Option(help: "The directory in which failing cases are saved.")
     var finds = "."
 
     @Option(help: .hidden)
@@ -46,7 +46,7 @@ struct RunCommand: ParsableCommand {
                 }
                 began = now
                 notes.write(number: number, input)
-                // A case that never ends is a find as well.
+                // A case that hangs is a failure too.
                 alarm(CaseNotes.secondsPerCase)
             }
         } catch {
@@ -78,11 +78,11 @@ struct RunCommand: ParsableCommand {
         child.waitUntilExit()
         switch (child.terminationReason, child.terminationStatus) {
         case (.exit, 0): return
-        case (.exit, CaseNotes.breachStatus): try report(name, path, "a property doesn't hold")
+        case (.exit, CaseNotes.breachStatus): try report(name, path, "a property was violated")
         case (.exit, let status): throw ExitCode(status)
         case (_, SIGALRM):
-            try report(name, path, "no end after \(CaseNotes.secondsPerCase) seconds")
-        case (_, let signal): try report(name, path, "the process ended by signal \(signal)")
+            try report(name, path, "timed out after \(CaseNotes.secondsPerCase) seconds")
+        case (_, let signal): try report(name, path, "the process was killed by signal \(signal)")
         }
     }
 
@@ -92,17 +92,17 @@ struct RunCommand: ParsableCommand {
         try FileManager.default.createDirectory(atPath: finds, withIntermediateDirectories: true)
         try Data(input).write(to: URL(fileURLWithPath: file))
         print("\(name), seed \(options.seed), case \(number): \(what)")
-        print("repeat it with: kvfuzz replay \(name) \(file)")
+        print("reproduce it with: kvfuzz replay \(name) \(file)")
         throw ExitCode.failure
     }
 }
 
-/// The case that runs, in a file that outlives the process: its pages are shared memory, so writing
-/// them costs no system call.
+/// Records the current case in a file that outlives the process. The file is memory-mapped, so
+/// recording needs no system call.
 struct CaseNotes {
-    /// The child's exit status when a property doesn't hold.
+    /// The child's exit status after a property violation.
     static let breachStatus: Int32 = 3
-    /// How long a case may take.
+    /// The timeout of one case.
     static let secondsPerCase: UInt32 = 20
 
     private static let headBytes = 16
@@ -115,7 +115,7 @@ struct CaseNotes {
         guard file >= 0, ftruncate(file, size) == 0,
             let start = mmap(nil, size, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0),
             start != MAP_FAILED
-        else { throw ValidationError("\(path) can't be made: \(String(cString: strerror(errno)))") }
+        else { throw ValidationError("cannot create \(path): \(String(cString: strerror(errno)))") }
         close(file)
         memory = UnsafeMutableRawBufferPointer(start: start, count: size)
     }

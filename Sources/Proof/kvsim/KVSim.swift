@@ -4,18 +4,18 @@ import ArgumentParser
 struct KVSim: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kvsim",
-        abstract: "Runs whole Martlet clusters in simulated worlds and looks for broken promises.",
+        abstract: "Simulates whole Martlet clusters under faults and checks their invariants.",
         discussion: """
-            A world is made of one seed; the same seed gives the same world everywhere.
+            A simulation run is derived from one seed, and is the same on every machine.
 
-              kvsim run --seeds 1000             a thousand worlds of about a minute each
-              kvsim run --seeds 50 --from 700    fifty others
-              kvsim replay 712                   one world, checks only
-              kvsim replay 712 --trace           one world, told as a story
-              kvsim shrink 712                   which faults it takes, and for how long
-              kvsim crash-points                 power lost at every disk call of scripted scenarios
+              kvsim run --seeds 1000             1,000 runs of about one simulated minute
+              kvsim run --seeds 50 --from 700    50 runs, starting at seed 700
+              kvsim replay 712                   repeat one run
+              kvsim replay 712 --trace           print the events of one run
+              kvsim shrink 712                   minimize a failing seed's faults and duration
+              kvsim crash-points                 cut power at every disk call of scripted scenarios
 
-            Exit codes: 0 all promises kept, 1 one was broken, 64 wrong usage.
+            Exit codes: 0 no violation, 1 a violation, 64 invalid usage.
             """,
         subcommands: commands)
 

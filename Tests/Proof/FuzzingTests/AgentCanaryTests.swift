@@ -3,7 +3,7 @@ import Testing
 
 @testable import AgentCore
 
-@Suite("The checks of the agent's parsers see each breach")
+@Suite("The fuzz checks of the agent's parsers detect each violation")
 struct AgentCanaryTests {
     @Test func definitions() {
         #expect(breaks("an error names a line of the input") { try checkLine(3, in: [0x0a]) })

@@ -48,7 +48,8 @@ struct DefinitionTarget: FuzzTarget {
     /// Mostly edits text, because random bytes rarely get past the UTF-8 check.
     func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         if mutator.once(in: 8) { return mutator.damage(input) }
-        // Most kept inputs are invalid, and further edits would keep them so.
+        // Often start from a seed, because most kept inputs are invalid and further edits would
+        // leave them invalid.
         let input = mutator.once(in: 2) ? seeds()[mutator.below(samples.count)] : input
         let other = mutator.other()
         let insertion =

@@ -3,15 +3,15 @@ import NIOCore
 
 @testable import AgentCore
 
-/// The definitions of services and checks, down to the request that a probe would send. Nothing is
-/// sent.
+/// Fuzzes service and health check definitions, up to the request that a probe would send. Nothing
+/// is sent.
 struct CheckTarget: FuzzTarget {
     enum Source: String {
         case request = "registration"
         case file = "check-definition"
     }
 
-    /// Values that replace a whole string, as JSON and YAML write them.
+    /// Edge-case values that replace a whole JSON or YAML string.
     private static let values: [String] = [
         "", "0", "-1", "65536", "99999999999999999999", "2562047h", "1e999s", ":80", "[::1]:65535",
         "http://[]", "http://:", "https://u:p@h:/?t=1#f", "http://[fe80::1%25lo]:80", "//h:70000",
@@ -19,7 +19,7 @@ struct CheckTarget: FuzzTarget {
 
     let source: Source
     var name: String { source.rawValue }
-    let summary = "services and checks: an error, or probes that the network libraries can take"
+    let summary = "services and checks: an error, or probes that the network libraries accept"
     let tokens: [[UInt8]] = [
         ":", "0", "99999", "@", "/", "../", "?", "#", "%", "%00", "%3a", "[", "]", " ", "-", "é",
         "\u{301}", #"\r\n"#, #"\u0000"#, #"\t"#, #"\\"#, #"\""#, #"\ud800"#,

@@ -8,11 +8,11 @@ import Testing
 
 @testable import Fuzzing
 
-/// What fuzzing found, each in its shortest form. Before the fix each of them trapped, unless it
-/// says otherwise.
-@Suite("Finds")
+/// Regression tests for bugs that fuzzing found, each minimized. Unless noted otherwise, each input
+/// trapped before the fix.
+@Suite("Regressions found by fuzzing")
 struct FindsTests {
-    // MARK: Logs whose checksums are right
+    // MARK: Logs with valid checksums
 
     private func open(_ change: (inout [LogImage.Batch]) -> Void) throws(LogError) {
         var image = LogSeeds.short
@@ -35,7 +35,7 @@ struct FindsTests {
         }
     }
 
-    /// An entry record, as `docs/internals/storage-format.md` has it.
+    /// Encodes an entry record as described in `docs/internals/storage-format.md`.
     private func record(index: UInt64, term: UInt64) -> [UInt8] {
         var record: [UInt8] = [3]
         record.append(littleEndian: index)
@@ -44,12 +44,12 @@ struct FindsTests {
         return record
     }
 
-    @Test("numbers at the end of their range are no part of a log", arguments: [1 << 63, .max])
+    @Test("a log with numbers close to overflow is corrupt", arguments: [1 << 63, .max])
     func logNumbers(number: UInt64) {
         #expect(corrupts { $0[1].payload += record(index: number, term: 1) })
         #expect(corrupts { $0[0].number = number })
         #expect(corrupts { $0[2].epoch = number })
-        // The batch before it is damaged, so what this one claims counts.
+        // Corrupt the previous batch, so that recovery uses this batch's synced offset.
         #expect(
             corrupts {
                 $0[3].number += 1
@@ -57,24 +57,24 @@ struct FindsTests {
             })
     }
 
-    @Test("an entry without an index is no part of a log")
+    @Test("a log entry with index 0 is corrupt")
     func noIndex() {
         #expect(corrupts { $0[1].payload += record(index: 0, term: 0) })
     }
 
-    @Test("terms that go back or pass the recorded one are damage")
+    @Test("a log is corrupt if a term decreases or exceeds the recorded term")
     func logTerms() {
         #expect(corrupts { $0[3].payload = record(index: 1, term: 9) })
         #expect(corrupts { $0[4].payload += [1] + [UInt8](repeating: 0, count: 16) })
     }
 
-    // MARK: Snapshots whose checksums are right
+    // MARK: Snapshots with valid checksums
 
-    @Test("numbers at the end of their range are no part of a snapshot", arguments: [4, 20, 28])
+    @Test("a snapshot with numbers close to overflow is rejected", arguments: [4, 20, 28])
     func snapshotNumbers(offset: Int) throws {
         var store = StoreSeeds.store(entries: 3)
         var blocks = SnapshotContentTarget.blocks(StoreSeeds.content(&store))
-        // Kind, version, then revision, compacted revision, applied index and term.
+        // The layout is: kind, version, revision, compacted revision, applied index, term.
         for place in (1 + offset)..<(1 + offset + 8) {
             blocks[0][place] = place == offset + 8 ? 0x7f : 0xff
         }
@@ -100,21 +100,21 @@ struct FindsTests {
         return member.faults.map(\.reason)
     }
 
-    @Test("a second leader in a term is at fault", arguments: [1, 2])
+    @Test("a second leader in the same term is reported as a peer fault", arguments: [1, 2])
     func secondLeader(scene: UInt8) throws {
         let faults = try fault(scene, .heartbeat(.init(commitIndex: 0, round: 0)))
         #expect(faults.count == 1 && faults[0].contains("leads term"))
     }
 
-    @Test("a term at the end of its range is no term")
+    @Test("a message with the maximum term is reported as a peer fault")
     func terms() throws {
         #expect(
             try fault(1, .timeoutNow, term: .max) == [
-                "a message is unreadable: \(UInt64.max) is no index or term"
+                "cannot decode a peer message: \(UInt64.max) is not a valid index or term"
             ])
     }
 
-    @Test("an append over a committed entry is at fault and changes nothing")
+    @Test("an append that overwrites a committed entry is a peer fault and changes nothing")
     func committed() throws {
         var member = try PeerTarget.member(1)
         let before = member.status
@@ -133,8 +133,10 @@ struct FindsTests {
         #expect(member.status.lastIndex == before.lastIndex && member.status.term == before.term)
     }
 
-    /// Before the fix the leader proposed it, unknown to consensus.
-    @Test("a configuration can't be forwarded", arguments: [EntryKind.configuration, .noop])
+    /// Before the fix, the leader proposed the entry without Raft treating it as a configuration.
+    @Test(
+        "a forwarded configuration or no-op entry is rejected",
+        arguments: [EntryKind.configuration, .noop])
     func forwarded(kind: EntryKind) throws {
         var member = try PeerTarget.member(2)
         let before = member.status

@@ -2,7 +2,7 @@ import Foundation
 import Fuzzing
 import Testing
 
-/// The committed inputs of a target, by name.
+/// Returns the corpus of a target, sorted by file name.
 func corpus(_ target: String) throws -> [(name: String, input: [UInt8])] {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Corpus/\(target)")
@@ -12,14 +12,14 @@ func corpus(_ target: String) throws -> [(name: String, input: [UInt8])] {
     }
 }
 
-/// Targets in programs, which `kvfuzz` can't reach.
+/// Targets for code in executables, which `kvfuzz` cannot import.
 let programTargets: [any FuzzTarget] = [
     PeerFramingTarget(), TxnTextTarget(), DefinitionTarget.hcl, DefinitionTarget.toml,
     TemplateTarget(), DNSQuestionTarget(), CheckTarget(source: .request),
     CheckTarget(source: .file),
 ]
 
-/// How many cases of a target a test run makes; none takes more than about a second.
+/// The number of cases per target, chosen so that each target takes about a second at most.
 private let caseCounts = [
     "requests": 1_000, "messages": 1_000, "http2-server": 400, "http2-client": 200,
     "grpc-framing": 1_000, "hpack": 500, "log": 500, "log-damage": 500, "snapshot-file": 800,
@@ -29,7 +29,7 @@ private let caseCounts = [
     "registration": 500, "check-definition": 800,
 ]
 
-@Suite("Hostile bytes")
+@Suite("Fuzzing")
 struct FuzzTests {
     static let targets = (Targets.all + programTargets).map(\.name)
 
@@ -37,7 +37,7 @@ struct FuzzTests {
         try #require((Targets.all + programTargets).first { $0.name == name })
     }
 
-    @Test("every property holds for the committed inputs", arguments: targets)
+    @Test("every property holds for the corpus", arguments: targets)
     func replay(name: String) throws {
         let target = try target(name)
         let inputs = try corpus(name)
@@ -57,17 +57,19 @@ struct FuzzTests {
         #expect(try target.run(try #require(target.seeds().last)).isAccepted)
     }
 
-    @Test("every property holds for damaged inputs", arguments: targets)
+    @Test("every property holds for mutated inputs", arguments: targets)
     func damaged(name: String) throws {
         let count = try #require(caseCounts[name])
         var fuzzer = Fuzzer(try target(name), seed: 1, corpus: try corpus(name).map(\.input))
         try fuzzer.run(cases: count)
-        // Neither does everything pass nor does nothing get through.
+        // The mutations must produce both valid and invalid inputs.
         #expect(fuzzer.acceptedCount > 0 && fuzzer.acceptedCount < count)
         #expect(fuzzer.featureCount > 10)
     }
 
-    @Test("the same seed makes the same cases, another one others", arguments: targets)
+    @Test(
+        "the same seed generates the same cases, and another seed different ones",
+        arguments: targets)
     func determinism(name: String) throws {
         func digests(_ seed: UInt64) throws -> [UInt64] {
             var fuzzer = Fuzzer(try target(name), seed: seed)
@@ -82,7 +84,7 @@ struct FuzzTests {
         #expect(try digests(6) != first)
     }
 
-    @Test("a breach ends the run and names the case")
+    @Test("a property violation ends the run and identifies the case")
     func failure() {
         struct Broken: FuzzTarget {
             let name = "broken"
@@ -97,7 +99,7 @@ struct FuzzTests {
         var last: (number: Int, input: [UInt8])?
         do {
             try fuzzer.run(cases: 1_000) { last = ($0, $1) }
-            Issue.record("nothing was found")
+            Issue.record("the fuzzer found no violation")
         } catch {
             #expect(error.number == last?.number && error.input == last?.input)
             #expect(error.breach == PropertyBreach("inputs begin with an even byte"))

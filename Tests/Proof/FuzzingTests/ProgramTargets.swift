@@ -9,10 +9,11 @@ import Replica
 @testable import KVServer
 @testable import kvctl
 
-/// What arrives on a connection between members before the messages: frames and hellos.
+/// Fuzzes the framing and handshake of peer connections.
 struct PeerFramingTarget: FuzzTarget {
     let name = "peer-framing"
-    let summary = "frames between members: cut the same in pieces of any size; hellos read back"
+    let summary =
+        "peer frames: chunking does not affect the result, and hellos survive a round trip"
 
     private static let record = DirectoryRecord(member: 1, start: 8, heldIndex: 6)
     private static let hello = PeerHello(
@@ -93,20 +94,20 @@ struct PeerFramingTarget: FuzzTarget {
     }
 
     static func compare(_ whole: Reading, _ pieces: Reading) throws(PropertyBreach) {
-        try require(whole == pieces, "pieces of any size mean the same")
+        try require(whole == pieces, "chunking does not affect the result")
     }
 
     static func checkReadsBack<Value: Equatable>(
         _ value: Value, _ again: Value?
     ) throws(PropertyBreach) {
-        try require(again == value, "what was written reads back the same", "\(value)")
+        try require(again == value, "an encoded value decodes to the same value", "\(value)")
     }
 }
 
-/// Transactions as they are typed into `kvctl txn`.
+/// Fuzzes the transaction syntax of `kvctl txn`.
 struct TxnTextTarget: FuzzTarget {
     let name = "txn-text"
-    let summary = "the text of a transaction: a usage error, or a request with what was typed"
+    let summary = "transaction input: a usage error, or a request with one element per line"
 
     var tokens: [[UInt8]] {
         [

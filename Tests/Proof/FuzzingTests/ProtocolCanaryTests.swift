@@ -8,7 +8,7 @@ import Testing
 @testable import Fuzzing
 @testable import HTTP2
 
-/// Whether `body` ends with the breach of this property.
+/// Whether `body` throws a violation of this property.
 func breaks(_ property: String, _ body: () throws -> Void) -> Bool {
     do {
         try body()
@@ -20,7 +20,7 @@ func breaks(_ property: String, _ body: () throws -> Void) -> Bool {
     }
 }
 
-/// A decoded put that is encoded wrongly.
+/// A put request whose encoder is deliberately wrong.
 private struct LyingPut: HotRequest {
     var put: PutRequest
     var lie = Lie.none
@@ -46,7 +46,7 @@ private struct LyingPut: HotRequest {
     }
 }
 
-@Suite("The checks of decoders see each breach")
+@Suite("The fuzz checks of decoders detect each violation")
 struct DecoderCanaryTests {
     private let put = RequestSeeds.encoded(RequestSeeds.put("key", "value"))
 
@@ -58,33 +58,33 @@ struct DecoderCanaryTests {
             decode: decode)
     }
 
-    @Test("a request that one of two decoders refuses") func acceptance() {
+    @Test("a request that only one of two decoders rejects is detected") func acceptance() {
         #expect(
-            breaks("both decoders refuse the same") {
+            breaks("both decoders reject the same input") {
                 try agree(put) { _ throws(WireError) in throw .truncated }
             })
         #expect(
-            breaks("both decoders accept the same") {
+            breaks("both decoders accept the same input") {
                 try agree([0x0a, 9]) { _ throws(WireError) in LyingPut(PutRequest(), .none) }
             })
     }
 
-    @Test("a request that is encoded wrongly") func encoding() {
+    @Test("a wrongly encoded request is detected") func encoding() {
         func lying(_ lie: LyingPut.Lie) throws {
             try agree(put) { bytes throws(WireError) in
                 LyingPut(try PutRequest(decoding: bytes), lie)
             }
         }
-        #expect(breaks("encodedSize is what encode appends") { try lying(.size) })
-        #expect(breaks("what was written reads back the same") { try lying(.value) })
+        #expect(breaks("encodedSize equals the encoded length") { try lying(.size) })
+        #expect(breaks("an encoded value decodes to the same value") { try lying(.value) })
     }
 
-    @Test("a request that means something else") func meaning() {
-        let swapped = breaks("both decoders understand the same") {
+    @Test("a request that the two decoders decode differently is detected") func meaning() {
+        let swapped = breaks("both decoders produce the same message") {
             var first = true
             try agree(put) { bytes throws(WireError) in
                 var put = try PutRequest(decoding: bytes)
-                // Wrong when it counts, and the same again when it is read back.
+                // Swap only in the first decoding, so that the round-trip check still passes.
                 if first { (put.key, put.value) = (put.value, put.key) }
                 first = false
                 return LyingPut(put, .none)
@@ -93,7 +93,7 @@ struct DecoderCanaryTests {
         #expect(swapped)
     }
 
-    @Test("overridden members of a oneof don't count, wherever they stand") func oneofs() throws {
+    @Test("overridden oneof fields are ignored, also in nested messages") func oneofs() throws {
         let range = ProtobufTree.serialize([.init(number: 1, wireType: 2, value: .bytes([10, 0]))])
         let empty = ProtobufTree.serialize([.init(number: 2, wireType: 2, value: .bytes([]))])
         #expect(Pair.lastStanding(range + empty, .operation) == empty)
@@ -105,10 +105,10 @@ struct DecoderCanaryTests {
         #expect(Pair.lastStanding(inside, .txn) == kept)
     }
 
-    @Test("a generated message that reads back differently") func messages() {
+    @Test("a generated message that changes in a round trip is detected") func messages() {
         var count = 0
         #expect(
-            breaks("a message that was written reads back the same") {
+            breaks("a message survives a round trip") {
                 _ = try MessageTarget.roundTrip(put, name: "put") { bytes in
                     count += 1
                     return count == 1
@@ -117,28 +117,28 @@ struct DecoderCanaryTests {
             })
     }
 
-    @Test("an answer that isn't canonical") func answers() throws {
+    @Test("a response that is not canonical protobuf is detected") func answers() throws {
         let canonical = RequestSeeds.encoded(
             Etcdserverpb_PutResponse.with { $0.header.revision = 3 })
         try Answers.check(canonical, as: Etcdserverpb_PutResponse.self)
         for wrong in [canonical + [9], canonical.dropLast() + [0x83, 0x00]] {
             #expect(
-                breaks("answers are canonical protobuf") {
+                breaks("responses are canonical protobuf") {
                     try Answers.check(wrong, as: Etcdserverpb_PutResponse.self)
                 })
         }
     }
 
-    @Test("gRPC messages that two readers don't both find") func framing() {
+    @Test("gRPC messages that differ from the reference decoder's are detected") func framing() {
         let reading = MessageFramingTarget.read(WireFrame.message([1, 2])[...])
         #expect(reading.messages == [[1, 2]])
         #expect(
-            breaks("two readers find the same") {
+            breaks("the reference decoder finds the same messages") {
                 try MessageFramingTarget.compare(.init(messages: [[1]]), reading)
             })
     }
 
-    @Test("header blocks that are remembered wrongly") func headerBlocks() throws {
+    @Test("header fields that differ from NIOHPACK's are detected") func headerBlocks() throws {
         let block: [UInt8] = [0x40, 1, 0x61, 1, 0x62]
         let input = HeaderBlockTarget.joined([block, [0xbe]])
         let wrong = HPACKHeaders([("a", "c")])
@@ -147,7 +147,7 @@ struct DecoderCanaryTests {
                 _ = try HeaderBlockTarget.check(input) { _ in wrong }
             })
         #expect(
-            breaks("both decoders refuse the same") {
+            breaks("both decoders reject the same input") {
                 _ = try HeaderBlockTarget.check(input) { _ throws(HTTP2ConnectionError) in
                     throw HTTP2ConnectionError(.compressionError, "no")
                 }
@@ -159,7 +159,7 @@ struct DecoderCanaryTests {
     }
 }
 
-@Suite("The checks of HTTP/2 see each breach")
+@Suite("The fuzz checks of HTTP/2 detect each violation")
 struct HTTP2CanaryTests {
     private let head = RequestHead(
         path: "/", timeoutNanoseconds: nil, requiresLeader: false, token: nil, fields: [:])
@@ -174,32 +174,32 @@ struct HTTP2CanaryTests {
         }
     }
 
-    @Test("events of a server out of order") func serverOrder() {
+    @Test("out-of-order server events are detected") func serverOrder() {
         let id = StreamID(1)
         let start = ServerCore.Event.request(id, head, isEnd: false)
         let last = ServerCore.Event.message(id, tag: 1_001, [], isLast: true)
         #expect(serverBreach([start, last, .cancelled(id, tag: 1_001)]) == nil)
         #expect(serverBreach([start, start]) == "a stream is opened once")
-        let between = "messages come between a request and its end"
+        let between = "messages arrive between a request and its end"
         #expect(serverBreach([last]) == between)
         #expect(serverBreach([start, last, .ended(id, tag: 1_001)]) == between)
         #expect(
             serverBreach([start, .ended(id, tag: 7)]) == "events carry their stream's tag")
-        let cancelled = "an unanswered stream is cancelled, once"
+        let cancelled = "only an unfinished stream is cancelled, and only once"
         #expect(serverBreach([.cancelled(id, tag: 1_001)]) == cancelled)
-        #expect(serverBreach([.drained(id, tag: 1_001)]) == "an unanswered stream drains")
+        #expect(serverBreach([.drained(id, tag: 1_001)]) == "only an unfinished stream drains")
         let failed = ServerCore.Event.failed(HTTP2ConnectionError(.protocolError, "x"))
         #expect(serverBreach([failed, start]) == "a failed connection has no events")
         var answered = ServerOrder()
         #expect(
-            breaks("an answered stream is silent") {
+            breaks("a finished stream has no events") {
                 _ = try answered.take(start)
                 answered.answered(1)
                 _ = try answered.take(last)
             })
     }
 
-    @Test("events of a client out of order") func clientOrder() {
+    @Test("out-of-order client events are detected") func clientOrder() {
         func breach(_ events: [ClientCore.Event]) -> String? {
             var order = ClientOrder()
             do throws(PropertyBreach) {
@@ -211,21 +211,21 @@ struct HTTP2CanaryTests {
         }
         let end = ClientCore.Event.finished(tag: 1, .answered(.ok, trailers: []))
         #expect(breach([.message(StreamID(1), tag: 1, []), end]) == nil)
-        #expect(breach([end, end]) == "nothing follows a call's end")
-        #expect(breach([end, .drained(StreamID(1), tag: 1)]) == "nothing follows a call's end")
-        #expect(breach([.message(StreamID(1), tag: 9, [])]) == "events carry a call's tag")
+        #expect(breach([end, end]) == "no event follows an RPC's end")
+        #expect(breach([end, .drained(StreamID(1), tag: 1)]) == "no event follows an RPC's end")
+        #expect(breach([.message(StreamID(1), tag: 9, [])]) == "events carry an RPC's tag")
         let failed = ClientCore.Event.failed(HTTP2ConnectionError(.protocolError, "x"))
         #expect(breach([failed, .settled]) == "a failed connection has no events")
     }
 
-    @Test("pieces that mean something else") func pieces() {
+    @Test("events that depend on chunking are detected") func pieces() {
         #expect(
-            breaks("pieces of any size mean the same") {
+            breaks("chunking does not affect the result") {
                 try requireSameMeaning(["request 1"], ["request 1", "ended 1"])
             })
     }
 
-    @Test("frames that may not be sent") func sentFrames() {
+    @Test("sent frames that violate RFC 9113 are detected") func sentFrames() {
         func breach(_ frames: [WireFrame], rest: [UInt8] = [], isServer: Bool = true) -> String? {
             var sent = SentFrames(isServer: isServer)
             do throws(PropertyBreach) {
@@ -238,11 +238,11 @@ struct HTTP2CanaryTests {
         let goAway = WireFrame(type: 7, payload: WireFrame.word(1) + WireFrame.word(1))
         #expect(
             breach([.settings(), .headers(1, [0x88]), .data(1, [1], end: true), goAway]) == nil)
-        #expect(breach([], rest: [0, 0]) == "what is sent is whole frames")
+        #expect(breach([], rest: [0, 0]) == "only complete frames are sent")
         #expect(breach([goAway, .ping]) == "nothing follows the GOAWAY of an error")
         #expect(
             breach([.data(1, [], end: true), .data(1, [])]) == "nothing follows a stream's end")
-        #expect(breach([.data(2, [])]) == "clients open streams")
+        #expect(breach([.data(2, [])]) == "stream IDs are odd")
         #expect(
             breach([.headers(1, [], endHeaders: false), .ping])
                 == "a header block is not interrupted")
@@ -258,7 +258,7 @@ struct HTTP2CanaryTests {
         #expect(breach([.ping], isServer: false) == "a client begins with the preface")
     }
 
-    @Test("a server that holds or sends too much") func serverLoad() throws {
+    @Test("a server that buffers or sends too much is detected") func serverLoad() throws {
         let limits = HTTP2Limits()
         let sane = ServerLoad(
             assemblyBytes: 0, heldBytes: 0, openStreams: 1, unsentBytes: 10, dataBytes: 10,
@@ -266,10 +266,10 @@ struct HTTP2CanaryTests {
         try sane.check(limits)
         let changes: [(String, (inout ServerLoad) -> Void)] = [
             ("incomplete messages stay within their bound", { $0.assemblyBytes = 1 << 30 }),
-            ("at most one incomplete frame is held", { $0.heldBytes = 16_394 }),
+            ("at most one incomplete frame is buffered", { $0.heldBytes = 16_394 }),
             ("open streams stay within their bound", { $0.openStreams = 100_001 }),
-            ("only answers wait to be sent", { $0.unsentBytes = 2_000 }),
-            ("no more DATA is sent than was granted", { $0.dataBytes = 101 }),
+            ("only responses are queued for sending", { $0.unsentBytes = 2_000 }),
+            ("sent DATA stays within the flow-control window", { $0.dataBytes = 101 }),
             ("output is bounded by input", { $0.sentBytes = 20_000 }),
         ]
         for (property, change) in changes {
@@ -280,15 +280,15 @@ struct HTTP2CanaryTests {
         }
     }
 
-    @Test("a client that holds or sends too much") func clientLoad() throws {
+    @Test("a client that buffers or sends too much is detected") func clientLoad() throws {
         let sane = ClientLoad(
             heldBytes: 0, assemblyBytes: 0, streams: 2, openCalls: 2, sentBytes: 300,
             receivedBytes: 90)
         try sane.check()
         let changes: [(String, (inout ClientLoad) -> Void)] = [
-            ("at most one incomplete frame is held", { $0.heldBytes = 16_394 }),
+            ("at most one incomplete frame is buffered", { $0.heldBytes = 16_394 }),
             ("incomplete messages are bounded", { $0.assemblyBytes = 10_001 }),
-            ("a call holds a stream until it ends", { $0.streams = 1 }),
+            ("an RPC holds a stream until it ends", { $0.streams = 1 }),
             ("output is bounded by input", { $0.sentBytes = 9_000 }),
         ]
         for (property, change) in changes {

@@ -11,14 +11,14 @@ import ValueRules
 @testable import Fuzzing
 @testable import Replica
 
-@Suite("The checks of logs, snapshots and members see each breach")
+@Suite("The fuzz checks of logs, snapshots and members detect each violation")
 struct StorageCanaryTests {
     private func recovered() throws -> (RecoveredLog, MemoryDisk) {
         var disk = LogSeeds.short.disk()
         return (try LogRecovery.open(&disk, identity: LogImage.identity), disk)
     }
 
-    @Test("a log that makes no sense") func logSense() throws {
+    @Test("an inconsistent recovered log is detected") func logSense() throws {
         let (log, _) = try recovered()
         try LogTarget.checkSense(log)
         var gap = log
@@ -26,80 +26,85 @@ struct StorageCanaryTests {
         #expect(breaks("entries are consecutive") { try LogTarget.checkSense(gap) })
         var ahead = log
         ahead.commitIndex = ahead.lastIndex + 1
-        #expect(breaks("what is committed is there") { try LogTarget.checkSense(ahead) })
+        #expect(breaks("the commit index is within the log") { try LogTarget.checkSense(ahead) })
     }
 
-    @Test("a log that loses something when it is continued") func continuation() throws {
+    @Test("a log that loses entries after an append is detected") func continuation() throws {
         let (log, disk) = try recovered()
         try LogTarget.checkContinuation(log, disk)
         var other = log
         other.entries[0].bytes = [1]
         #expect(
-            breaks("a continued log keeps its entries") {
+            breaks("a log keeps its entries after an append") {
                 try LogTarget.checkContinuation(other, disk)
             })
         var older = log
         older.entries = []
         #expect(
-            breaks("a continued log can be opened") {
+            breaks("a log can be reopened after an append") {
                 try LogTarget.checkContinuation(older, disk)
             })
     }
 
-    @Test("a backup that can't be read once it was taken over") func takenOver() throws {
+    @Test("an imported etcd snapshot that cannot be read back is detected") func takenOver() throws
+    {
         try EtcdBackupTarget.check(.success(4), takenOver: 3)
         for read in [.success(3), .failure(.damaged)] as [Result<Int, KVCore.SnapshotError>] {
             #expect(
-                breaks("what was taken over can be written and read") {
+                breaks("an imported store survives a round trip") {
                     try EtcdBackupTarget.check(read, takenOver: 3)
                 })
         }
         try EtcdBackupTarget.check(EtcdBackupError.foreign)
         #expect(
-            breaks("only bytes that are there are asked for") {
+            breaks("reads stay within the file") {
                 try EtcdBackupTarget.check(EtcdBackupError.unreadable(""))
             })
     }
 
-    @Test("a certificate that writes lines into the log, and a block that changes")
+    @Test("a multi-line certificate error and a PEM block that changes are detected")
     func certificates()
         throws
     {
         try CertificateTarget.requireLine("a, b")
         #expect(
-            breaks("an objection is one line of text") { try CertificateTarget.requireLine("a\nb") }
+            breaks("a certificate error fits on one line") {
+                try CertificateTarget.requireLine("a\nb")
+            }
         )
         let block = PEMFile.Block(label: "A", bytes: [1, 2, 3])
         try CertificateTarget.check(block, writtenAs: block.text)
         #expect(
-            breaks("a block is written as it was read") {
+            breaks("a PEM block survives a round trip") {
                 try CertificateTarget.check(block, writtenAs: Array(block.text.dropLast(20)))
             })
     }
 
-    @Test("a fault outside its text, and a rule that changes when it is written") func rules()
+    @Test(
+        "an error position outside the input and a rule that changes in a round trip are detected")
+    func rules()
         throws
     {
         let rule = try ValueRule("integer 1..10")
         let fault = try #require(rule.check(Array("11".utf8)))
         try ValueRulesTarget.check(fault.place, in: Array("11".utf8))
         #expect(
-            breaks("a fault is at a place within the text") {
+            breaks("an error position is within the input") {
                 let fault = try #require(try ValueRule("json").check(Array("{\n\n1".utf8)))
                 try ValueRulesTarget.check(fault.place, in: Array("{".utf8))
             })
         try ValueRulesTarget.check(fault, by: rule, of: Array("11".utf8))
         #expect(
-            breaks("a rule that was written means the same") {
+            breaks("a rule survives a round trip") {
                 try ValueRulesTarget.check(fault, by: try ValueRule("json"), of: Array("11".utf8))
             })
         #expect(
-            breaks("a rule that was written is one") {
+            breaks("a formatted rule can be parsed") {
                 try ValueRulesTarget.check(fault, by: nil, of: Array("11".utf8))
             })
     }
 
-    @Test("a synced batch that is lost without a word") func lostBatch() throws {
+    @Test("the silent loss of a synced batch is detected") func lostBatch() throws {
         let log = LogDamageTarget.logs[0]
         var disk = log.disk
         let whole = try #require(log.states.last)
@@ -109,7 +114,7 @@ struct StorageCanaryTests {
             breaks("a synced batch is not lost silently") {
                 try LogDamageTarget.check(log.states[3], of: log, &intact)
             })
-        // Where every batch behind it is damaged, nothing proves that it was synced.
+        // If every later batch is corrupt, nothing proves that the batch was synced.
         let batch = log.batches[4]
         var bytes = try disk.bytes(of: LogImage.file(0))
         for place in batch.offset..<bytes.count { bytes[place] = 0 }
@@ -118,20 +123,20 @@ struct StorageCanaryTests {
         var empty = disk
         empty.put(LogImage.file(0), [UInt8](repeating: 0, count: bytes.count))
         #expect(
-            breaks("a log without an intact batch is refused") {
+            breaks("a log without an intact batch is rejected") {
                 try LogDamageTarget.check(log.states[0], of: log, &empty)
             })
     }
 
-    @Test("a snapshot that reads as another one") func snapshots() throws {
+    @Test("a snapshot that decodes to a different state is detected") func snapshots() throws {
         var store = StoreSeeds.store(entries: 6)
         var other = StoreSeeds.store(entries: 9)
         let content = StoreSeeds.content(&store)
         try SnapshotContentTarget.check(&store, content)
         let wrong = StoreSeeds.content(&other)
-        var isNoticed = breaksSnapshot(&store, wrong, "a decoded store comes back the same")
+        var isNoticed = breaksSnapshot(&store, wrong, "a decoded store survives a round trip")
         #expect(isNoticed)
-        isNoticed = breaksSnapshot(&store, [1, 2, 3], "a decoded store comes back")
+        isNoticed = breaksSnapshot(&store, [1, 2, 3], "a decoded store can be decoded again")
         #expect(isNoticed)
 
         let file = SnapshotFileTarget().seeds()[0]
@@ -142,18 +147,18 @@ struct StorageCanaryTests {
         shorter.frames.removeLast()
         let changed = shorter
         #expect(
-            breaks("pieces of any size mean the same") {
+            breaks("chunking does not affect the result") {
                 try SnapshotFileTarget.check(reading, changed, fileBytes: file.count)
             })
         #expect(
-            breaks("content is bounded by what LZ4 can pack") {
+            breaks("the content size is bounded by LZ4's maximum ratio") {
                 try SnapshotFileTarget.check(reading, reading, fileBytes: -10_000)
             })
         var moved = base
         moved.index += 1
         let wrongBase = moved
         #expect(
-            breaks("what is loaded is what was read") {
+            breaks("the loaded snapshot matches the file's header") {
                 try SnapshotFileTarget.check(reading, loaded: wrongBase)
             })
     }
@@ -169,11 +174,11 @@ struct StorageCanaryTests {
         }
     }
 
-    @Test("entries that change what they may not") func entries() throws {
+    @Test("an entry with a wrong effect on the store is detected") func entries() throws {
         let state: EntryCheck.State = (5, 1, 1)
         try EntryCheck(before: state, after: (6, 2, 2), changeCount: 1, failure: nil).check()
         #expect(
-            breaks("a revision is made exactly when something changes") {
+            breaks("the revision increases if and only if a key changes") {
                 try EntryCheck(before: state, after: state, changeCount: 1, failure: nil).check()
             })
         #expect(
@@ -192,47 +197,51 @@ struct StorageCanaryTests {
         #expect(breach?.property == "stores that applied the same entries are equal")
     }
 
-    @Test("calls that are answered wrongly, and members that stop or forget") func calls() throws {
+    @Test("wrong responses, and members that stop or lose state, are detected") func calls() throws
+    {
         for answers: [Result<[UInt8], RequestFailure>] in [
             [], [.success([]), .success([])],
         ] {
             #expect(
-                breaks("a call is answered once") { _ = try CallTarget.judge(answers, .put) })
+                breaks("a request gets exactly one response") {
+                    _ = try CallTarget.judge(answers, .put)
+                })
         }
         #expect(
-            breaks("answers are canonical protobuf") {
+            breaks("responses are canonical protobuf") {
                 _ = try CallTarget.judge([.success([1])], .put)
             })
         #expect(
-            breaks("a barrier's answer is empty") {
+            breaks("a barrier's response is empty") {
                 _ = try CallTarget.judge([.success([1])], .barrier)
             })
         let silent = RequestFailure(EtcdError(code: .internal, message: ""))
         #expect(
-            breaks("a failure has a code and a text") {
+            breaks("a failure has a code and a message") {
                 _ = try CallTarget.judge([.failure(silent)], .put)
             })
         #expect(
-            breaks("no call stops a member") {
+            breaks("no request stops a member") {
                 try CallTarget.checkRunning(.diverged(index: 1, leader: 2))
             })
         #expect(
-            breaks("a member starts with what it had") {
+            breaks("a member restarts with the same state") {
                 try CallTarget.checkRestarted(["3"], ["4"])
             })
     }
 
-    @Test("members that go back, or send what nobody reads") func members() throws {
+    @Test("a member whose state regresses or that sends undecodable frames is detected")
+    func members() throws {
         let status = MemberStatus(
             clusterID: 7, id: 1, leader: nil, term: 5, isLeader: false, isTransferring: false,
             isLearner: false, lastIndex: 9, commitIndex: 6, appliedIndex: 6, revision: 3,
             logicalBytes: 0, quotaBytes: 0, stateHash: 0, members: [])
         let changes: [(String, (inout MemberStatus) -> Void)] = [
             ("a term never decreases", { $0.term = 4 }),
-            ("a commit is never taken back", { $0.commitIndex = 5 }),
-            ("nothing is unapplied", { $0.appliedIndex = 5 }),
-            ("what is applied is committed, what is committed is there", { $0.appliedIndex = 7 }),
-            ("what is applied is committed, what is committed is there", { $0.lastIndex = 5 }),
+            ("the commit index never decreases", { $0.commitIndex = 5 }),
+            ("the applied index never decreases", { $0.appliedIndex = 5 }),
+            ("applied index <= commit index <= last index", { $0.appliedIndex = 7 }),
+            ("applied index <= commit index <= last index", { $0.lastIndex = 5 }),
         ]
         for (property, change) in changes {
             var next = status
@@ -246,22 +255,22 @@ struct StorageCanaryTests {
         }
         var trace = BehaviourTrace()
         #expect(
-            breaks("other members can read what is sent") {
+            breaks("peers can decode every sent frame") {
                 try PeerTarget.checkSent([99], to: 2, &trace)
             })
         let frame = Array(PeerTraffic.rare[0].dropFirst())
         try PeerTarget.checkCodec(frame, from: 2)
         #expect(
-            breaks("a frame that was written can be read") {
+            breaks("an encoded frame can be decoded") {
                 try PeerTarget.checkCodec(frame, from: 2) { _ in [] }
             })
         let other = Array(PeerTraffic.rare[1].dropFirst())
         #expect(
-            breaks("a frame that was written reads back the same") {
+            breaks("a frame survives a round trip") {
                 try PeerTarget.checkCodec(frame, from: 2) { _ in other }
             })
         #expect(
-            breaks("no frame damages the log") {
+            breaks("no frame corrupts the log") {
                 _ = try PeerTarget.kind(.log(.missing(file: "x", reason: "y")))
             })
         let disk = LogSeeds.short.disk()
@@ -272,13 +281,13 @@ struct StorageCanaryTests {
         #expect(breaks("the disk stays readable") { try PeerTarget.checkDisk(.init(), status) })
     }
 
-    @Test("frames and texts that are cut differently") func programs() {
+    @Test("peer frames and txn input that are parsed inconsistently are detected") func programs() {
         #expect(
-            breaks("pieces of any size mean the same") {
+            breaks("chunking does not affect the result") {
                 try PeerFramingTarget.compare(.init(payloads: [[1]]), .init(payloads: []))
             })
         #expect(
-            breaks("what was written reads back the same") {
+            breaks("an encoded value decodes to the same value") {
                 try PeerFramingTarget.checkReadsBack(1, 2)
             })
         #expect(

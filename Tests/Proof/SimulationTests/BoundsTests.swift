@@ -5,9 +5,9 @@ import Testing
 
 @testable import Simulation
 
-@Suite("Bounds in worlds")
+@Suite("Bounds in simulation runs")
 struct BoundsTests {
-    /// All numbers that a member is set up with, by their names.
+    /// Returns every numeric setting of a member, keyed by its property path.
     private func numbers(in value: Any, _ name: String = "") -> [String: Double] {
         let children = Mirror(reflecting: value).children
         guard !children.isEmpty else {
@@ -20,19 +20,19 @@ struct BoundsTests {
         }
     }
 
-    /// What worlds leave as it is, and why.
+    /// The settings that no run varies, with the reason for each.
     private let fixed = [
-        // A property of the no-op, which the replica sets.
+        // The replica sets these from the no-op entry.
         "raft.noOpByteCount", "raft.noOpDigest",
-        // That of each member's program, which operators change.
+        // This depends on each member's release, which simulated operators change.
         "supportedVersion",
-        // Drawn for each member, in `Scenario.priorities`.
+        // `Scenario.priorities` draws this for each member.
         "placement.leaderPriority",
         // Rejects a request before it touches any state; `LimitedUserTests` covers each kind.
         "maxRequestBytes",
     ]
 
-    @Test("each number that a member is set up with differs from world to world")
+    @Test("every numeric setting varies between simulation runs")
     func drawn() {
         var seen: [String: Set<Double>] = [:]
         for seed in 1...400 as ClosedRange<UInt64> {
@@ -44,9 +44,9 @@ struct BoundsTests {
         #expect(seen.filter { $0.value.count < 3 }.keys.sorted() == fixed.sorted())
     }
 
-    @Test("a bound that was reached is known, and no other")
+    @Test("a reached bound is recorded, and no other bound is")
     func marks() {
-        #expect(Bound.allCases.count <= 64, "each has a bit")
+        #expect(Bound.allCases.count <= 64, "each bound needs a bit of a 64-bit mask")
         Bound.manyReads.reached()
         #expect(Bound.bounds(of: Bound.reachedBits).contains(.manyReads))
         #expect(Bound.bounds(of: 1 << Bound.quota.rawValue) == [.quota])

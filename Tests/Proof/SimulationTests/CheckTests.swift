@@ -4,10 +4,10 @@ import Testing
 
 @testable import Simulation
 
-/// Every check must fail where its promise is broken: one that can't proves nothing.
-@Suite("A check notices")
+/// Every check must fail when its invariant is violated. A check that cannot fail proves nothing.
+@Suite("The simulator's invariant checks")
 struct CheckTests {
-    @Test("two leaders in a term")
+    @Test("two leaders in one term are detected")
     func electionSafety() throws {
         var check = ElectionSafety()
         try check.observe(StandIn(id: 1, term: 4, role: .leader))
@@ -17,7 +17,7 @@ struct CheckTests {
         }
     }
 
-    @Test("transfers by priority that go downwards, come too soon, or go to a full disk")
+    @Test("a priority transfer to a lower priority, too early, or to a full disk is detected")
     func preferredTransfers() throws {
         var check = PreferredTransfers(electionTimeout: 10, checksTimes: true)
         func transfer(at now: Microseconds, isUpwards: Bool = true) throws {
@@ -34,7 +34,7 @@ struct CheckTests {
         try transfer(at: 500)
     }
 
-    @Test("a second vote in a term, also after a restart")
+    @Test("a second vote in a term is detected, also after a restart")
     func votes() throws {
         var check = VotesAreKept()
         func vote(_ candidate: MemberID, term: Term) -> Message {
@@ -52,7 +52,7 @@ struct CheckTests {
     }
 
     @Test(
-        "anything that goes back in a running process",
+        "a term, vote or index that regresses in a running process is detected",
         arguments: [
             StandIn(term: 4, vote: 2, commitIndex: 5, appliedIndex: 5),
             StandIn(term: 5, vote: 3, commitIndex: 5, appliedIndex: 5),
@@ -71,7 +71,7 @@ struct CheckTests {
         try check.observe(restarted)
     }
 
-    @Test("two versions of what is committed")
+    @Test("two different committed histories are detected")
     func canon() throws {
         var check = CommittedCanon()
         let log = StandIn.log(terms: [1, 1, 2])
@@ -88,7 +88,7 @@ struct CheckTests {
         }
     }
 
-    @Test("a leader that lacks what is committed")
+    @Test("a leader that lacks a committed entry is detected")
     func completeness() throws {
         var canon = CommittedCanon()
         let log = StandIn.log(terms: [1, 1, 2])
@@ -102,7 +102,7 @@ struct CheckTests {
         }
     }
 
-    @Test("logs that differ before an entry they share")
+    @Test("logs that differ before a shared entry are detected")
     func matching() throws {
         var check = LogMatching()
         try check.observe(StandIn(id: 1, log: StandIn.log(terms: [1, 1, 2])))
@@ -112,7 +112,7 @@ struct CheckTests {
         }
     }
 
-    @Test("a second configuration that isn't committed")
+    @Test("a second uncommitted configuration is detected")
     func configurations() throws {
         let check = OneConfigurationChange()
         let canon = CommittedCanon()
@@ -123,7 +123,7 @@ struct CheckTests {
         }
     }
 
-    @Test("states that differ after the same entry")
+    @Test("states that differ after the same entry are detected")
     func agreement() throws {
         var check = StateAgreement()
         try check.observe(StandIn(id: 1, appliedIndex: 7, stateHash: 1, revision: 3))
@@ -133,7 +133,7 @@ struct CheckTests {
         }
     }
 
-    @Test("a term nobody campaigned for")
+    @Test("a term that no candidate started is detected")
     func terms() throws {
         var check = TermsAreCampaignedFor()
         try check.observe(StandIn(id: 1, term: 2, role: .candidate))
@@ -143,7 +143,7 @@ struct CheckTests {
         }
     }
 
-    @Test("somebody who is followed and doesn't lead")
+    @Test("a member that follows a non-leader is detected")
     func following() throws {
         var check = ElectionSafety()
         try check.observe(StandIn(id: 1, term: 4, role: .leader))
@@ -154,7 +154,7 @@ struct CheckTests {
         }
     }
 
-    @Test("a leader without a quorum's votes of its term")
+    @Test("a leader without a quorum's votes in its term is detected")
     func votesOfALeader() throws {
         func vote(from voter: MemberID, for candidate: MemberID, term: Term) -> Message {
             Message(from: voter, to: candidate, term: term, body: .voteResponse(granted: true))
@@ -167,7 +167,8 @@ struct CheckTests {
         }
     }
 
-    @Test("a leader that commits, or changes the membership, before its own term")
+    @Test(
+        "a leader must commit an entry of its own term before other commits or membership changes")
     func ownTerm() throws {
         let log = StandIn.log(terms: [1, 2, 3, 3])
         func leader(commit: LogIndex, configuration: LogIndex = 0) -> StandIn {
@@ -189,7 +190,7 @@ struct CheckTests {
         }
     }
 
-    @Test("a configuration that isn't the log's")
+    @Test("a configuration that does not match the log is detected")
     func configurationOfALog() throws {
         let log = StandIn.log(terms: [1, 1])
         var check = ConfigurationIsTheLogs()
@@ -205,7 +206,7 @@ struct CheckTests {
         }
     }
 
-    @Test("that what isn't on the platters is taken for durable")
+    @Test("a durable index beyond the synced log is detected")
     func durable() throws {
         let log = StandIn.log(terms: [1, 1, 1])
         var check = DurableIsTrue()
@@ -220,7 +221,7 @@ struct CheckTests {
         }
     }
 
-    @Test("that acknowledged entries are gone in the same term")
+    @Test("the loss of acknowledged entries within a term is detected")
     func acknowledgements() throws {
         var check = AcknowledgementsStand()
         let log = StandIn.log(terms: [1, 1, 1])
@@ -239,7 +240,7 @@ struct CheckTests {
         PlatterAccount.Log(positions: log)
     }
 
-    @Test("a commit without a quorum's platters")
+    @Test("a commit that is not durable on a quorum is detected")
     func quorum() throws {
         let log = StandIn.log(terms: [1, 1])
         let configuration = Configuration(voters: [1, 2, 3], learners: [4])
@@ -249,13 +250,13 @@ struct CheckTests {
         }
         #expect(throws: Violation.self) {
             try check.observe(committed: log[1], by: [configuration]) { member in
-                // A learner's copy counts for nothing.
+                // A learner's copy does not contribute to the quorum.
                 member == 1 || member == 4 ? platter(log) : platter([log[0]])
             }
         }
     }
 
-    @Test("a count for a peer that its platters don't bear out, or that goes back")
+    @Test("a match index that exceeds the peer's durable log, or decreases, is detected")
     func matches() throws {
         let log = StandIn.log(terms: [1, 1, 1])
         func leader(match: LogIndex) -> StandIn {
@@ -274,7 +275,7 @@ struct CheckTests {
         }
     }
 
-    @Test("that synced entries are gone after a loss of power")
+    @Test("the loss of synced entries in a power failure is detected")
     func platters() throws {
         func record(_ index: UInt64) -> [LogRecord] {
             [
@@ -287,7 +288,7 @@ struct CheckTests {
         account.syncedAll()
         let withOne = account.synced
         try account.wrote(record(2), by: 1)
-        // What was under way may be there or not; what was synced must be.
+        // An unsynced batch may survive or not, but a synced batch must survive.
         var withTwo = withOne
         for record in record(2) { withTwo.apply(record) }
         for outcome in [withOne, withTwo] {
@@ -299,7 +300,7 @@ struct CheckTests {
         }
     }
 
-    @Test("that a batch whose sync failed is taken for durable after a mere restart")
+    @Test("an unsynced batch is not considered durable after a restart without power loss")
     func cachedBatch() throws {
         let records: [LogRecord] = [
             .vote(RecordedVote(term: 1, vote: 0)),
@@ -317,7 +318,7 @@ struct CheckTests {
         .entry(LogEntry(index: index, term: term, bytes: [1]))
     }
 
-    @Test("a batch that no member could go on from")
+    @Test("a batch that leaves an unrecoverable log is detected")
     func prefixes() throws {
         var newer = PlatterAccount()
         #expect(throws: Violation.self) { try newer.wrote([entry(1, term: 1)], by: 1) }
@@ -337,7 +338,7 @@ struct CheckTests {
         }
     }
 
-    @Test("that another entry is read back as committed")
+    @Test("recovery of a different entry as committed is detected")
     func recoveredCommit() throws {
         var canon = CommittedCanon()
         let log = StandIn.log(terms: [1, 1])
@@ -349,7 +350,7 @@ struct CheckTests {
         }
     }
 
-    @Test("a leader that only learners answer")
+    @Test("a leader that stays in office with responses only from learners is detected")
     func lonelyLeader() throws {
         var check = LeadersHearAQuorum(patience: 1_000)
         var leader = StandIn(id: 1, term: 4, role: .leader)
@@ -360,12 +361,12 @@ struct CheckTests {
         check.answered(1, by: 2, term: 3, now: 1_900)
         check.answered(1, by: 4, term: 4, now: 1_900)
         #expect(throws: Violation.self) { try check.observeTimer(of: leader, now: 1_901) }
-        // Whose answers count has changed: it gets its time again.
+        // A change of voters restarts the leader's timeout.
         leader.configuration = Configuration(voters: [1, 2, 5], learners: [4])
         try check.observeTimer(of: leader, now: 2_000)
     }
 
-    @Test("that a loss of power now would be the end of a member")
+    @Test("a power-loss probe detects a disk that could not be recovered")
     func probes() throws {
         let world = World(seed: 1, scenario: Scenario())
         let member = world.members[0]
@@ -379,7 +380,7 @@ struct CheckTests {
 }
 
 extension PlatterAccount {
-    /// Notes records in one batch that speaks of no commit.
+    /// Records one batch with commit index 0.
     mutating func wrote(_ records: [LogRecord], by member: MemberID) throws(Violation) {
         try wrote(.init(records: records, commitIndex: 0), by: member, canon: CommittedCanon())
     }

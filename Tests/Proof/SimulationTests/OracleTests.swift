@@ -9,8 +9,8 @@ import Testing
 
 @testable import Simulation
 
-/// The oracle of the clients, each of its judgements made to fall against a member that lies.
-@Suite("The oracle notices")
+/// Each of the oracle's checks must fail when a member gives a wrong response.
+@Suite("The simulator's oracle")
 struct OracleTests {
     private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 10_000, clocksJump: false))
 
@@ -31,7 +31,7 @@ struct OracleTests {
             })
     }
 
-    /// Whether a step, taken with a copy, breaks a promise.
+    /// Whether a step causes a violation when it runs on a copy of the state.
     private func notices(_ step: (inout OracleTests) throws -> Void) throws -> Bool {
         var copy = self
         do {
@@ -80,7 +80,7 @@ struct OracleTests {
     private let readOfA = Call.Request.range(
         Etcdserverpb_RangeRequest.with { $0.key = Data("a".utf8) })
 
-    @Test("a write that is acknowledged and not committed, or at another revision")
+    @Test("a write that is acknowledged before its commit, or with a wrong revision, is detected")
     mutating func writes() throws {
         let first = call(1, put("a", "x"))
         let early = try notices { try $0.oracle.answered(first, putAnswer(revision: 2)) }
@@ -93,7 +93,7 @@ struct OracleTests {
         #expect(wrong)
     }
 
-    @Test("a write that is in the log twice, or though it failed")
+    @Test("a write that commits twice, or after a definite failure, is detected")
     mutating func twice() throws {
         let first = call(1, put("a", "x"))
         try commit(first, kind: .put, index: 1)
@@ -103,13 +103,13 @@ struct OracleTests {
         try oracle.failed(failed, RequestFailure(.noLeader))
         let afterAll = try notices { try $0.commit(failed, kind: .put, index: 2) }
         #expect(afterAll)
-        // One whose outcome is unknown may be committed later.
+        // A write with an unknown outcome may commit later.
         let unknown = call(3, put("a", "z"))
         try oracle.failed(unknown, RequestFailure(.timeoutDueToLeaderFailure))
         try commit(unknown, kind: .put, index: 2)
     }
 
-    @Test("a stale read, a wrong one and one of the future")
+    @Test("stale reads, wrong reads and reads of a future revision are detected")
     mutating func reads() throws {
         let first = call(1, put("a", "x"))
         try commit(first, kind: .put, index: 1)
@@ -127,7 +127,9 @@ struct OracleTests {
         }
     }
 
-    @Test("a lease that ends early, is renewed after its end, or is called gone while it lives")
+    @Test(
+        "a lease that expires early, is renewed after expiry or is wrongly reported gone is detected"
+    )
     mutating func leases() throws {
         try commit(
             call(7, .grant(lease: 7, seconds: 10), at: 1_000_000), kind: .leaseGrant, index: 1)
@@ -143,7 +145,7 @@ struct OracleTests {
         let calledGone = try notices { try $0.oracle.answered(renew, renewal(0)) }
         #expect(calledGone)
         try oracle.answered(renew, try renewal(10))
-        // One that was given up may have been carried out until then.
+        // An abandoned renewal may have taken effect at any time until it was abandoned.
         let end = oracle.leases.lastEnd(newestLeadership: 0)
         oracle.ended(call(10, .keepAlive(lease: 7), at: 5_500_000), now: 7_000_000)
         #expect(oracle.leases.lastEnd(newestLeadership: 0) == end + 2_000_000)
@@ -184,7 +186,7 @@ struct OracleTests {
         }
     }
 
-    @Test("an event that is lost, repeated, out of order or made up")
+    @Test("lost, repeated, reordered and invented watch events are detected")
     mutating func watches() throws {
         for number in 1...4 {
             try commit(
@@ -212,7 +214,7 @@ struct OracleTests {
         let overtook = Self.notices(watch) { watch throws(Violation) in
             try watch.received(notice, model: model)
         }
-        #expect(overtook, "a progress notice overtook events")
+        #expect(overtook, "a progress notification overtook events")
         try watch.received(response(revision: 5, [events[2], events[3]]), model: model)
         try watch.checkComplete(model)
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Simulation
 
-@Suite("The search for an order")
+@Suite("The linearizability checker")
 struct OrderSearchTests {
     typealias Operation = RegisterHistory.Operation
 
@@ -20,22 +20,22 @@ struct OrderSearchTests {
         return search.run()
     }
 
-    @Test("accepts what one map could have said")
+    @Test("accepts linearizable histories")
     func legal() {
         #expect(verdict([]) == .linearizable)
         #expect(
             verdict([
                 write("a", 0, 10), write("b", 5, 20), read("b", 11, 12), read("a", 13, 14),
-            ]) == .impossible, "b was seen, then a: but a was written before 10")
+            ]) == .impossible, "b was read before a, but the write of a ended at 10")
         #expect(
             verdict([write("a", 0, 30), write("b", 5, 20), read("b", 11, 12), read("a", 13, 14)])
                 == .linearizable)
         #expect(
             verdict([write("a", 0, 10), write(nil, 11, .max), read("a", 20, 21), read(nil, 30, 31)])
-                == .linearizable, "an unknown deletion may come true late")
+                == .linearizable, "a deletion with an unknown outcome may take effect late")
     }
 
-    @Test("rejects a stale read, a lost write and a read of nothing")
+    @Test("rejects a stale read, a lost write and a read of a value not yet written")
     func illegal() {
         #expect(
             verdict([write("a", 0, 10), write("b", 11, 20), read("a", 21, 22)]) == .impossible)

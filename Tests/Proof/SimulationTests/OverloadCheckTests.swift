@@ -7,7 +7,7 @@ import Testing
 @testable import Replica
 @testable import Simulation
 
-/// Each test shows a check the behaviour that it forbids, and the nearest behaviour that it allows.
+/// Each test gives a check the behaviour that it forbids, and the nearest behaviour that it allows.
 @Suite("The simulator's overload checks")
 struct OverloadCheckTests {
     private let world: World

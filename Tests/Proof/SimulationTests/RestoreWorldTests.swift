@@ -6,7 +6,7 @@ import Testing
 
 @Suite("A simulated restore on several members")
 struct RestoreWorldTests {
-    @Test("is safe, merges clusters, and repeats for the same seed")
+    @Test("a restore is safe, merges clusters, and is deterministic for a seed")
     func seeds() {
         var yields = 0
         for seed in UInt64(1)...12 {
@@ -18,7 +18,9 @@ struct RestoreWorldTests {
         #expect(RestoreWorld(seed: 1).run().traceHash == RestoreWorld(seed: 1).run().traceHash)
     }
 
-    @Test("a founder that has compacted its log unseen does not yield, and reports the conflict")
+    @Test(
+        "a restored member that compacted its log in isolation reports a conflict and does not yield"
+    )
     func compactedFounder() throws {
         let world = RestoreWorld(seed: 1_227_301_507)
         #expect(world.run().violation == nil)
@@ -50,7 +52,7 @@ struct RestoreWorldTests {
         #expect(throws: Violation.self) { try check.acknowledged(by: 1, in: 3) }
     }
 
-    @Test("the check rejects a minority's write beside the source cluster")
+    @Test("the check rejects a minority's write while the source cluster is running")
     func checkBesideSource() throws {
         var check = RestoreSafety(waitsForMajority: false)
         check.sent(1, to: 0, in: 1)
@@ -62,7 +64,7 @@ struct RestoreWorldTests {
         try check.acknowledged(2, in: 1, of: 3)
     }
 
-    @Test("only the cluster that a restore fences is no conflict")
+    @Test("a running cluster is a conflict unless the restore fences it")
     func fencedSource() {
         func mode(_ record: RestoreRecord, superseding source: UInt64?) -> RestoreGate.Mode {
             var arbiter = RestoreArbiter(record, startupDeadline: 0, superseding: source)
@@ -74,7 +76,7 @@ struct RestoreWorldTests {
         #expect(mode(side(2), superseding: 77) == .open)
         var founder = RestoreArbiter(side(2), startupDeadline: 0, superseding: 77)
         #expect(mode(founder.record.inherited(by: 3, previous: nil), superseding: nil) == .open)
-        // The source cluster began with a restore itself.
+        // The source cluster was itself created by a restore.
         var source = side(1)
         (source.clusterID, source.fingerprint) = (77, [2])
         founder.receive(source, from: 0)
@@ -90,7 +92,7 @@ struct RestoreWorldTests {
             waitsForMajority: false)
     }
 
-    @Test("client writes win, then the larger side, then the first name")
+    @Test("clusters rank by client writes, then by size, then by name")
     func ranking() {
         var (written, larger) = (side(5), side(4))
         written.hasClientWrites = true
@@ -99,7 +101,7 @@ struct RestoreWorldTests {
         #expect(ranked.reversed().sorted { $0.outranks($1) } == ranked)
     }
 
-    @Test("a stopped side that finds a client entry does not yield")
+    @Test("a stopped cluster that finds a client entry does not yield")
     func lateEntry() {
         var arbiter = RestoreArbiter(side(2), startupDeadline: 0)
         arbiter.receive(side(1), from: 0)
@@ -109,7 +111,7 @@ struct RestoreWorldTests {
         #expect(arbiter.record.phase == .active)
     }
 
-    @Test("a record survives encoding, and damage is detected")
+    @Test("a restore record survives encoding, and corruption is detected")
     func encoding() {
         var record = side(2)
         (record.phase, record.hasClientWrites, record.members[3].isRemoved) = (.stopped, true, true)

@@ -7,10 +7,11 @@ import Testing
 @testable import Replica
 @testable import Simulation
 
-/// Rare histories in which the simulator itself must be fair to the members.
+/// Rare histories in which the simulator must not report a false violation or inject an
+/// unsurvivable fault.
 @Suite("A scripted simulation run")
 struct ScriptedWorldTests {
-    /// Three members after some load, and a follower with an older copy of its directory.
+    /// Runs three members under load, then rolls a follower back to a stale copy of its directory.
     private func worldWithCopy() throws -> (World, leader: Member, victim: Member) {
         var scenario = Scenario()
         scenario.members = 3
@@ -25,7 +26,7 @@ struct ScriptedWorldTests {
         return (world, leader, victim)
     }
 
-    @Test("a snapshot's hello tells an older copy what is on record")
+    @Test("the hello of a snapshot transfer stops a member with a stale directory")
     func snapshotHello() throws {
         let (world, leader, victim) = try worldWithCopy()
         let process = try #require(leader.process)
@@ -35,7 +36,7 @@ struct ScriptedWorldTests {
         #expect(victim.condition.isHalted && world.violation == nil)
     }
 
-    @Test("an older copy may refuse a forwarded write, but may not forward one")
+    @Test("a member with a stale directory may reject a forwarded write, but not forward one")
     func refusal() throws {
         let (world, leader, victim) = try worldWithCopy()
         let refusal = PeerMessage.forwardRefused(.init(sequences: [1], reason: nil))
@@ -43,10 +44,11 @@ struct ScriptedWorldTests {
         #expect(world.violation == nil)
         let forward = PeerMessage.forward(term: 1, envelopes: [])
         world.checkOutdated(victim, sending: PeerCodec.encode(forward), to: leader.position)
-        #expect("\(world.violation as Any)".contains("takes part with an older directory"))
+        #expect("\(world.violation as Any)".contains("participates with a stale directory"))
     }
 
-    @Test("a copy that few know about is withdrawn before the final partition")
+    @Test(
+        "a member whose stale directory few peers can detect is stopped before the final partition")
     func finalPartition() throws {
         let (world, _, victim) = try worldWithCopy()
         victim.isBarelyNoticed = true
@@ -54,7 +56,7 @@ struct ScriptedWorldTests {
         #expect(victim.condition.isHalted)
     }
 
-    @Test("no disk rots that a stopped leader's uncommitted configuration needs")
+    @Test("no disk is corrupted that a stopped leader's uncommitted configuration needs")
     func rotAfterRemoval() throws {
         var scenario = Scenario()
         scenario.members = 3
@@ -71,7 +73,7 @@ struct ScriptedWorldTests {
         #expect(!world.isMajorityWhole(without: others[0]))
     }
 
-    @Test("no member is lost while a request to remove another is under way")
+    @Test("no member is lost while a request to remove another is in flight")
     func lossDuringRemoval() throws {
         var scenario = Scenario()
         scenario.members = 3
@@ -87,7 +89,7 @@ struct ScriptedWorldTests {
         #expect(!world.mayLose(others[0]))
     }
 
-    @Test("the healed majority includes a member whose promotion is under way")
+    @Test("the healed majority includes a member whose promotion is pending")
     func promotion() throws {
         var scenario = Scenario.steady(seed: 1)
         scenario.members = 1

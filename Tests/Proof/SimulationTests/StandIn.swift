@@ -2,7 +2,7 @@ import RaftCore
 
 @testable import Simulation
 
-/// A member that says what a test wants it to say.
+/// A stub member whose state a test sets.
 struct StandIn: MemberView {
     var id: MemberID = 1
     var boot: UInt64 = 1
@@ -37,7 +37,8 @@ struct StandIn: MemberView {
         configurationIndexes.count { $0 > index }
     }
 
-    /// A log of entries of these terms; the chain tells logs of other terms, or of another branch.
+    /// Returns a log with entries of these terms. The hash chain differs for other terms or another
+    /// `branch`.
     static func log(terms: [Term], branch: UInt64 = 0) -> [LogPosition] {
         var chain = branch
         return terms.enumerated().map { place, term in

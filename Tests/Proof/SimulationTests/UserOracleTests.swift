@@ -9,15 +9,17 @@ import Testing
 
 @testable import Simulation
 
-/// What the oracle says of members that show too much, or refuse who may.
-@Suite("The oracle notices, of users") struct UserOracleTests {
+/// The oracle must detect members that disclose data without permission or deny a permitted
+/// request.
+@Suite("The oracle's permission checks") struct UserOracleTests {
     private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 0, clocksJump: false))
     private var index: LogIndex = 0
     private var nextID: CallID = 1
 
     private static let ann = Principal(name: Array("ann".utf8), provenAt: 100)
 
-    /// A cluster with root and ann, who may read and write `a`. The key `b` has a value, too.
+    /// Creates a cluster with the users root and ann, and the keys `a` and `b`. Ann may read and
+    /// write only `a`.
     init() throws {
         try commit(.clusterVersion, ClusterRules(version: 3, quotaBytes: .max).encode(), nil)
         for key in ["a", "b"] { try commit(put(key)) }
@@ -73,7 +75,7 @@ import Testing
                 switch request {
                 case .users: .auth
                 case .put: .put
-                default: preconditionFailure("no test has it")
+                default: preconditionFailure("no test commits this kind of request")
                 }
             }(), call.body, principal)
         return call
@@ -103,14 +105,15 @@ import Testing
         return false
     }
 
-    @Test("a read that shows what its caller may not see") mutating func reads() throws {
+    @Test("a read that succeeds without permission is detected") mutating func reads() throws {
         let own = call(get("a"))
         try oracle.answered(own, answer("a"))
         let foreign = call(get("b"))
         #expect(try notices { try $0.oracle.answered(foreign, answer("b")) })
         let nobody = call(get("a"), nil)
         #expect(try notices { try $0.oracle.answered(nobody, answer("a")) })
-        // While a change is under way both answers are right, and behind it one.
+        // A read that overlaps a permission change may get either result. A later read may get only
+        // the new one.
         let permission = Permission(.read, key: Array("b".utf8))
         let before = call(get("b"))
         try acknowledge(.grantPermission(permission, role: [1]))
@@ -118,12 +121,12 @@ import Testing
         try acknowledge(.revokePermission(key: permission.key, rangeEnd: [], role: [1]))
         let behind = call(get("b"))
         #expect(try notices { try $0.oracle.answered(behind, answer("b")) })
-        // A member that was asked for what it has may not have heard of it.
+        // A serializable read may reach a member that has not applied the change yet.
         let past = call(get("b", serializable: true))
         try oracle.answered(past, answer("b"))
     }
 
-    @Test("a refusal to who may") mutating func refusals() throws {
+    @Test("the denial of a permitted request is detected") mutating func refusals() throws {
         let denied = RequestFailure(.permissionDenied, detail: "")
         let own = call(get("a"))
         #expect(try notices { try $0.oracle.failed(own, denied) })
@@ -140,7 +143,7 @@ import Testing
             })
     }
 
-    @Test("a watch that outlives the right to it, and one that ends though it may go on")
+    @Test("a watch that outlives its permission, or is cancelled while permitted, is detected")
     mutating func watches() throws {
         func response(
             _ change: (inout Etcdserverpb_WatchResponse) -> Void

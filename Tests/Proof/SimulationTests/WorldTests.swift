@@ -4,15 +4,15 @@ import Testing
 
 @testable import Simulation
 
-@Suite("A world")
+@Suite("A simulation run")
 struct WorldTests {
-    /// A seed's own scenario, but with faults for a few seconds only.
+    /// Runs a seed's scenario with a fault phase of only a few seconds.
     private func run(_ seed: UInt64) -> RunResult {
         World(seed: seed, scenario: Scenario(seed: seed, without: [], faultMicroseconds: 6_000_000))
             .run()
     }
 
-    @Test("is the same again for the same seed", arguments: [3, 40, 77] as [UInt64])
+    @Test("a run is deterministic for a seed", arguments: [3, 40, 77] as [UInt64])
     func repeats(seed: UInt64) {
         let first = run(seed)
         let second = run(seed)
@@ -21,12 +21,12 @@ struct WorldTests {
         #expect(first.violation == nil)
     }
 
-    @Test("differs from seed to seed")
+    @Test("different seeds give different runs")
     func differs() {
         #expect(run(1).traceHash != run(2).traceHash)
     }
 
-    @Test("keeps all promises in calm weather, and does real work")
+    @Test("a run without faults violates no invariant and completes requests")
     func calm() {
         var scenario = Scenario()
         scenario.faultMicroseconds = 10_000_000
@@ -35,11 +35,11 @@ struct WorldTests {
         #expect(result.counts.writes > 50)
         #expect(result.counts.reads > 30)
         #expect(result.counts.leaseCalls > 10)
-        // In the end a minority is broken, and those who had just asked it hear no more.
+        // The final phase breaks a minority, so the requests in flight there get no response.
         #expect(result.counts.unknown <= scenario.work.sessions)
     }
 
-    @Test("reports a lack of progress when requests time out without a fault")
+    @Test("a run reports a lack of progress when requests time out without a fault")
     func noProgress() {
         var scenario = Scenario.steady(seed: 24)
         scenario.members = 3
@@ -52,7 +52,7 @@ struct WorldTests {
             "\(violation as Any)")
     }
 
-    @Test("reports a replicated field that a snapshot changes")
+    @Test("a replicated field that a snapshot changes is reported")
     func changedField() throws {
         func view(removedIDs: [MemberID]) -> StoreView {
             var store = Store(
@@ -66,7 +66,7 @@ struct WorldTests {
         }
     }
 
-    @Test("lets clients fail while no majority is there")
+    @Test("requests fail without a violation while there is no majority")
     func rough() {
         var scenario = Scenario()
         scenario.machine.crashEveryMicroseconds = 500_000

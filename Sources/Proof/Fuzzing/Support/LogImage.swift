@@ -2,18 +2,18 @@ import ByteCoding
 import DurableLog
 import TestSupport
 
-/// A log directory as one byte string: each segment without the zeroes at its end, behind the number
-/// of its sectors that are left.
+/// A log directory encoded as one byte string. Each segment is stored without its trailing zeroes,
+/// prefixed with the number of remaining sectors.
 ///
-/// It knows the layout of `docs/internals/storage-format.md` by itself, so that it can put checksums right
-/// behind damage and reach what they protect.
+/// This type implements the layout of `docs/internals/storage-format.md` independently, so that it
+/// can repair checksums after a mutation and reach the code that they guard.
 struct LogImage {
     static let sectorBytes = 512
-    /// Fixed, so that headers need not be changed to fit.
+    /// The size is fixed, so that a mutation never has to adjust the segment headers.
     static let segmentBytes = 16 << 10
     static let maximumSegments = 4
 
-    /// By number, from the first number on.
+    /// The contents of the segments, starting with segment 1.
     var segments: [[UInt8]] = []
 
     static let identity = DirectoryIdentity(
@@ -53,7 +53,7 @@ struct LogImage {
         }
     }
 
-    /// The directory, all of it durable.
+    /// Returns a disk on which the whole directory is durable.
     func disk() -> MemoryDisk {
         var disk = MemoryDisk()
         for (position, segment) in segments.enumerated() {
@@ -66,7 +66,7 @@ struct LogImage {
 
     // MARK: Batches
 
-    /// A batch that verifies: where it is and what it holds.
+    /// The location and contents of a batch.
     struct Batch {
         var segment: Int
         var offset: Int
@@ -80,7 +80,7 @@ struct LogImage {
         var sectorCount: Int { (24 + payload.count + 36 + 511) / 512 }
         var end: Int { offset + sectorCount * sectorBytes }
 
-        /// The frame with the checksum that its content asks for.
+        /// Encodes the batch with a correct checksum.
         func sealed() -> [UInt8] {
             var frame: [UInt8] = []
             frame.append(littleEndian: UInt32(0x3142_4C4D))
@@ -104,7 +104,8 @@ struct LogImage {
         return CRC32C.checksum(bytes)
     }
 
-    /// The batch at an offset, whether or not its checksum is right; nil if its length can't be.
+    /// Returns the batch at an offset without verifying its checksum, or nil if its magic number or
+    /// length is invalid.
     func batch(_ segment: Int, at offset: Int) -> Batch? {
         let bytes = segments[segment]
         guard bytes.count >= offset + 60, bytes.integer(UInt32.self, at: offset) == 0x3142_4C4D
@@ -121,8 +122,8 @@ struct LogImage {
             commitIndex: bytes.integer(UInt64.self, at: end + 24))
     }
 
-    /// Whether some batch that verifies begins at or behind a place. Where a log ends by its own
-    /// account there can be none: at most one batch is unsynced at a time.
+    /// Whether a valid batch starts at or after a position. A real log has none after its recovered
+    /// end, because at most one batch is unsynced at a time.
     func hasBatch(behind segment: Int, _ offset: Int) -> Bool {
         segments.indices.contains { number in
             guard number >= segment else { return false }
@@ -149,7 +150,7 @@ struct LogImage {
         return found
     }
 
-    /// Puts batches in place of those there were, each where there is room behind the one before.
+    /// Replaces all batches. Each is appended to its segment until the segment is full.
     mutating func replace(_ batches: [Batch]) {
         for segment in segments.indices {
             var content = segments[segment].prefixArray(Self.sectorBytes)
@@ -162,7 +163,7 @@ struct LogImage {
         }
     }
 
-    /// Puts the checksum of a segment's header right.
+    /// Repairs the checksum of a segment's header.
     mutating func sealHeader(_ segment: Int) {
         guard segments[segment].count >= 72 else { return }
         let checksum = CRC32C.checksum(segments[segment].prefix(68))
@@ -181,9 +182,9 @@ extension MemoryDisk {
         return try read(file, offset: 0, byteCount: size)
     }
 
-    /// Makes a durable file of these bytes.
+    /// Creates a durable file with these bytes.
     mutating func put(_ file: String, _ bytes: [UInt8]) {
-        // No failure is planned on a fresh disk.
+        // These calls cannot fail, because a fresh disk has no injected faults.
         try? write(file, offset: 0, bytes: bytes)
         try? sync(file)
         try? syncDirectory()

@@ -24,14 +24,14 @@ enum LogSeeds {
             bytes: Envelope.encode(kind: .put, origin: origin, body: body))
     }
 
-    /// A directory to which `write` has added, with a marker at its end.
+    /// Returns a log with the records that `write` appends, followed by a marker.
     static func written(_ write: (inout LogWriter) -> Void) -> LogImage {
         var disk = MemoryDisk()
-        // A fresh memory disk fails at nothing.
+        // This cannot fail on a fresh memory disk.
         try? LogRecovery.initialize(
             &disk, identity: LogImage.identity, base: base, settings: LogImage.settings)
         guard let recovered = try? LogRecovery.open(&disk, identity: LogImage.identity) else {
-            preconditionFailure("a log that was just made can be opened")
+            preconditionFailure("a newly initialized log must open")
         }
         var writer = LogWriter(opening: disk, recovered)
         writer.settle()

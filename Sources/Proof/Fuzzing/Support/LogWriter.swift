@@ -1,7 +1,7 @@
 import DurableLog
 import TestSupport
 
-/// Runs a log against a memory disk until nothing is under way.
+/// Runs a log against a memory disk until no operation is pending.
 struct LogWriter: ~Copyable {
     var log: DurableLog
     var disk: MemoryDisk

@@ -1,6 +1,6 @@
-/// A protobuf message taken apart, so that it can be changed and put together with right lengths.
+/// A parsed protobuf value, which can be mutated and serialized with correct lengths.
 ///
-/// Written without `EtcdWire`, which is what it helps to test.
+/// It does not use `EtcdWire`, which is the code under test.
 indirect enum ProtobufValue {
     case varint(UInt64)
     case fixed([UInt8])
@@ -14,16 +14,16 @@ struct ProtobufField {
     var value: ProtobufValue
 }
 
-/// A top-level field of a message, as it stands.
+/// A top-level field of a message, with its original bytes.
 struct RawField {
     var number: UInt64
     var wireType: UInt8
     var raw: ArraySlice<UInt8>
-    /// What stands behind the tag, and behind the length if there is one.
+    /// The bytes after the tag, and after the length if there is one.
     var content: ArraySlice<UInt8>
     var varint: UInt64 = 0
 
-    /// The fields of a message, nil if the bytes are none.
+    /// Returns the fields of a message, or nil if the bytes are not a message.
     static func split(_ bytes: ArraySlice<UInt8>) -> [RawField]? {
         var fields: [RawField] = []
         var rest = bytes
@@ -57,7 +57,7 @@ struct RawField {
         return fields
     }
 
-    /// Whether some tag, in what may be a message inside as well, takes more than five bytes.
+    /// Whether any tag is longer than five bytes, including tags in possible nested messages.
     static func hasLongTag(_ bytes: ArraySlice<UInt8>) -> Bool {
         (split(bytes) ?? []).contains { field in
             field.raw.prefix(5).allSatisfy { $0 >= 0x80 } || hasLongTag(field.content)
@@ -76,7 +76,8 @@ struct RawField {
 }
 
 enum ProtobufTree {
-    /// The fields of a message; bytes that read as a message count as one. Nil if it is none.
+    /// Parses a message, or returns nil if the bytes are not one. A bytes field that parses as a
+    /// message is treated as a nested message.
     static func parse(_ bytes: ArraySlice<UInt8>, depth: Int = 0) -> [ProtobufField]? {
         RawField.split(bytes)?.map { field in
             let value: ProtobufValue
@@ -122,9 +123,9 @@ enum ProtobufTree {
         return out
     }
 
-    // MARK: Damage
+    // MARK: Mutation
 
-    /// Changes fields and puts lengths right; one time in four it damages the plain bytes instead.
+    /// Mutates fields and repairs the lengths. One time in four, it mutates the raw bytes instead.
     static func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         guard !mutator.once(in: 4), var fields = parse(input[...]) else {
             return mutator.damage(input)
@@ -163,7 +164,7 @@ enum ProtobufTree {
             switch mutator.below(8) {
             case 0: field.value = .bytes(mutator.damage(serialize(inner)))
             case 1:
-                // Deeper, for what recurses.
+                // Add a level of nesting, to exercise recursive decoders.
                 field.value = .message([
                     field, ProtobufField(number: 1, wireType: 2, value: .bytes([])),
                 ])

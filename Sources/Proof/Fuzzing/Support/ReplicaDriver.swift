@@ -5,7 +5,8 @@ import RaftCore
 import Replica
 import TestSupport
 
-/// Runs one production replica: its disk works at once, its frames are collected.
+/// Runs one production replica. Disk operations complete immediately, and sent frames are
+/// collected.
 struct ReplicaDriver: ~Copyable {
     private var replica: Replica
     private(set) var disk: MemoryDisk
@@ -14,13 +15,13 @@ struct ReplicaDriver: ~Copyable {
     private(set) var answers: [RequestID: [Result<[UInt8], RequestFailure>]] = [:]
     private(set) var watchMessages: [[UInt8]] = []
     private(set) var watchFailures = 0
-    /// Frames sent since they were last taken.
+    /// The frames sent since the last `takeSent()`.
     private(set) var sent: [(to: MemberID, frame: [UInt8])] = []
     private(set) var faults: [PeerFault] = []
 
     static let startMicroseconds: Microseconds = 1_000
 
-    /// Small segments and snapshots, so that every path is taken.
+    /// Settings with small segments and frequent snapshots, so that every code path runs.
     static var smallSettings: ReplicaSettings {
         var settings = ReplicaSettings()
         settings.log = LogImage.settings
@@ -51,7 +52,8 @@ struct ReplicaDriver: ~Copyable {
         carryOut(effects)
     }
 
-    /// Lets time go on to the next deadline, if that is within an hour.
+    /// Advances the time to the next deadline and fires the timer, unless that is an hour or more
+    /// away.
     mutating func fireTimer() {
         let next = max(now, replica.nextDeadline)
         guard next < now + 3_600_000_000 else { return }

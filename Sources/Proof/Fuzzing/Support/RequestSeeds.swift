@@ -1,7 +1,7 @@
 import EtcdMessages
 import SwiftProtobuf
 
-/// Requests that make sense, each behind the number of its type in `RequestTarget`.
+/// Valid requests, each prefixed with the index of its type in `RequestTarget`.
 enum RequestSeeds {
     static let all: [[UInt8]] = [
         [0] + encoded(range), [0] + encoded(sortedRange), [1] + encoded(put("key", "value")),
@@ -19,7 +19,7 @@ enum RequestSeeds {
     ]
 
     static func encoded(_ message: some Message) -> [UInt8] {
-        // Every field of these messages has a value that can be written.
+        // Serialization cannot fail for these messages.
         (try? message.serializedBytes()) ?? []
     }
 
@@ -108,7 +108,7 @@ enum RequestSeeds {
 }
 
 enum Answers {
-    /// Fails unless the generated code reads the message and would write it the same.
+    /// Checks that the generated code decodes the message and re-encodes it to the same bytes.
     static func check<Answer: Message>(
         _ message: [UInt8], as type: Answer.Type
     ) throws(PropertyBreach) {
@@ -116,7 +116,7 @@ enum Answers {
         options.messageDepthLimit = 1_000
         let answer = try? Answer(serializedBytes: message, options: options)
         try require(
-            answer.map(RequestSeeds.encoded) == message, "answers are canonical protobuf",
+            answer.map(RequestSeeds.encoded) == message, "responses are canonical protobuf",
             Answer.protoMessageName)
     }
 }

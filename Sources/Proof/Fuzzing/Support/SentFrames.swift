@@ -1,12 +1,12 @@
 import HTTP2
 
-/// Watches the bytes that an HTTP/2 engine sends: whatever it received, they must be frames in an
-/// order that RFC 9113 allows.
+/// Checks that an HTTP/2 engine sends only valid frames in an order that RFC 9113 allows, whatever
+/// it receives.
 struct SentFrames {
     private let isServer: Bool
     private var pending: ArraySlice<UInt8> = []
     private var ended: Set<UInt32> = []
-    /// The stream whose header block goes on in the next frame.
+    /// The stream whose header block continues in the next frame.
     private var openBlock: UInt32?
     private var isOver = false
     private var expectsPreface: Bool
@@ -18,7 +18,7 @@ struct SentFrames {
         expectsPreface = !isServer
     }
 
-    /// Takes all that an engine has to send, as a shell does at the end of a batch.
+    /// Drains and checks an engine's output, as its channel handler does at the end of a batch.
     mutating func takeAll<Parsed>(from engine: inout Engine<Parsed>) throws(PropertyBreach) {
         while true {
             engine.pump()
@@ -29,7 +29,7 @@ struct SentFrames {
         }
     }
 
-    /// Takes bytes in the order in which they were sent; each batch must end with a frame.
+    /// Checks the next sent bytes, which must end at a frame boundary.
     mutating func take(_ bytes: [UInt8]) throws(PropertyBreach) {
         byteCount += bytes.count
         pending = bytes[...]
@@ -39,7 +39,7 @@ struct SentFrames {
             expectsPreface = false
         }
         let (frames, rest) = WireFrame.split(pending)
-        try require(rest.isEmpty, "what is sent is whole frames", hexadecimal(Array(rest)))
+        try require(rest.isEmpty, "only complete frames are sent", hexadecimal(Array(rest)))
         for frame in frames { try take(frame) }
     }
 
@@ -74,7 +74,7 @@ struct SentFrames {
     }
 
     private mutating func takeStreamFrame(_ frame: WireFrame) throws(PropertyBreach) {
-        try require(frame.stream % 2 == 1, "clients open streams", "\(frame)")
+        try require(frame.stream % 2 == 1, "stream IDs are odd", "\(frame)")
         if frame.type != 9 {
             try require(!ended.contains(frame.stream), "nothing follows a stream's end", "\(frame)")
             if frame.flags & 1 != 0 { ended.insert(frame.stream) }

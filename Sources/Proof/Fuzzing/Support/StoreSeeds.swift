@@ -6,7 +6,7 @@ import RaftCore
 import Replica
 import TestSupport
 
-/// Entries and stores that make sense.
+/// Valid entries and stores.
 enum StoreSeeds {
     /// Entry bytes of each kind, in an order in which most of them succeed.
     static let entries: [[UInt8]] =
@@ -78,7 +78,7 @@ enum StoreSeeds {
             change(.disable),
         ] + memory
 
-    /// Those of what a store remembers.
+    /// Entries for the change history, validation rules, confirmed commits and last wills.
     private static let memory: [[UInt8]] = [
         envelope(.clusterVersion, ClusterRules(version: 4, quotaBytes: 10_000).encode()),
         envelope(
@@ -121,7 +121,7 @@ enum StoreSeeds {
         Envelope.encode(kind: kind, origin: Origin(member: 1, boot: 1, sequence: 1), body: body)
     }
 
-    /// A store to which the first entries were applied.
+    /// Returns a store that has applied the first `count` entries.
     static func store(entries count: Int) -> Store {
         var store = Store(limits: StoreLimits(), membership: LogSeeds.membership)
         for (index, entry) in entries.prefix(count).enumerated() {
@@ -140,7 +140,7 @@ enum StoreSeeds {
     }
 }
 
-/// Parts of which each stands behind its length, as two bytes, big-endian.
+/// Encodes a list of byte strings, each prefixed with its length as two big-endian bytes.
 enum Parts {
     static func join(_ parts: some Sequence<[UInt8]>) -> [UInt8] {
         parts.flatMap { part -> [UInt8] in
@@ -149,7 +149,7 @@ enum Parts {
         }
     }
 
-    /// The last part may be cut short.
+    /// Decodes the list. The last part may be truncated.
     static func split(_ bytes: ArraySlice<UInt8>) -> [[UInt8]] {
         var parts: [[UInt8]] = []
         var rest = bytes

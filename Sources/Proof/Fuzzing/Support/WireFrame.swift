@@ -1,7 +1,7 @@
 import NIOCore
 import NIOHPACK
 
-/// An HTTP/2 frame as bytes, made and read without the code under test.
+/// An HTTP/2 frame that is encoded and decoded without the code under test.
 struct WireFrame: Equatable {
     var type: UInt8
     var flags: UInt8 = 0
@@ -24,7 +24,7 @@ struct WireFrame: Equatable {
         bytes.reduce(0) { $0 << 8 | UInt32($1) }
     }
 
-    /// The whole frames at the front of some bytes, and what is left of them.
+    /// Splits bytes into the leading complete frames and the remainder.
     static func split(_ bytes: ArraySlice<UInt8>) -> (frames: [WireFrame], rest: ArraySlice<UInt8>)
     {
         var frames: [WireFrame] = []
@@ -42,7 +42,7 @@ struct WireFrame: Equatable {
         return (frames, rest)
     }
 
-    // MARK: Frames that make sense
+    // MARK: Valid frames
 
     static func data(_ stream: UInt32, _ payload: [UInt8], end: Bool = false) -> WireFrame {
         WireFrame(type: 0, flags: end ? 1 : 0, stream: stream, payload: payload)
@@ -73,13 +73,13 @@ struct WireFrame: Equatable {
         [flag] + word(UInt32(content.count)) + content
     }
 
-    /// The head of an ordinary request.
+    /// The header fields of an ordinary request.
     static let requestFields: [(String, String)] = [
         (":method", "POST"), (":scheme", "http"), (":path", "/etcdserverpb.KV/Put"),
         (":authority", "localhost"), ("content-type", "application/grpc"), ("te", "trailers"),
     ]
 
-    /// A header block by NIOHPACK's encoder, dynamic table and all.
+    /// Encodes a header block with NIOHPACK, using the encoder's dynamic table.
     static func block(_ fields: [(String, String)], _ encoder: inout HPACKEncoder) -> [UInt8] {
         var buffer = ByteBuffer()
         try? encoder.encode(headers: HPACKHeaders(fields), to: &buffer)
@@ -91,9 +91,10 @@ struct WireFrame: Equatable {
         return block(fields, &encoder)
     }
 
-    // MARK: Damage
+    // MARK: Mutation
 
-    /// Changes frames and puts their lengths right; one time in five it damages the plain bytes.
+    /// Mutates frames and repairs their lengths. One time in five, it mutates the raw bytes
+    /// instead.
     static func mutate(
         _ input: ArraySlice<UInt8>, fields: [(String, String)], _ mutator: inout Mutator
     ) -> [UInt8] {
@@ -122,7 +123,7 @@ struct WireFrame: Equatable {
         case 7 where type == 8 || type == 3:
             payload = Self.word(UInt32(truncatingIfNeeded: mutator.number()))
         case 7 where type == 0, 8 where type == 0:
-            // Prefixes and bodies that don't agree.
+            // Insert a gRPC message prefix that may not match the body.
             let count = mutator.once(in: 2) ? mutator.number() : UInt64(payload.count)
             payload.insert(
                 contentsOf: [UInt8(mutator.below(3))]
@@ -139,7 +140,7 @@ struct WireFrame: Equatable {
         payload = [UInt8(count)] + payload + [UInt8](repeating: 0, count: count)
     }
 
-    /// Header fields that are partly wrong.
+    /// Returns the header fields with some of them mutated or invalid.
     static func mutated(
         _ fields: [(String, String)], _ mutator: inout Mutator
     ) -> [(String, String)] {

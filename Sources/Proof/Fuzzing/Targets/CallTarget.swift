@@ -6,28 +6,28 @@ import RaftCore
 import Replica
 import TestSupport
 
-/// Calls of clients to a member that leads alone. Each part of an input is a call: its first byte
-/// chooses the kind, the rest is the message.
+/// Fuzzes client requests to the leader of a single-member cluster. Each part of an input is one
+/// request: its first byte selects the kind, and the rest is the message.
 public struct CallTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "calls"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        client calls and watch streams to a running member: each call is answered once, with a \
-        message that its type reads, the member goes on, and starts again from what it wrote
+        client requests and watch streams to a running member: each request gets one decodable \
+        response, and the member keeps running and restarts with the same state
         """
 
-    /// A target for calls.
+    /// Creates the target.
     public init() {}
 
     private static let kinds: [ClientRequest.Kind] = [
         .range, .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .leaseKeepAlive,
         .leaseTimeToLive, .leaseLeases, .memberList, .hashKV, .barrier, .auth(.user), .auth(.role),
     ]
-    /// Behind the last call: messages on one of two watch streams.
+    /// This selector and the next one send a message on one of two watch streams.
     private static let watchKind = kinds.count
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let places = [0, 1, 2, 3, 4, 5, 6, 7, 8, Self.watchKind]
         let calls = RequestSeeds.all.map { seed in
@@ -37,7 +37,7 @@ public struct CallTarget: FuzzTarget {
             + calls.map { Parts.join([calls[2], $0, [10], [11], $0]) }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var calls = Parts.split(input[...])
         let donor = mutator.other()
@@ -49,7 +49,7 @@ public struct CallTarget: FuzzTarget {
         return Parts.join(calls.prefix(30)).prefixArray(30_000)
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         var driver = Self.leader()
@@ -67,7 +67,7 @@ public struct CallTarget: FuzzTarget {
             }
             if number % 4 == 3 { driver.fireTimer() }
         }
-        // Longer than any call waits.
+        // Run for longer than any request's timeout.
         let end = driver.now + 10_000_000
         while driver.now < end, driver.failure == nil { driver.fireTimer() }
         try Self.checkRunning(driver.failure)
@@ -89,7 +89,7 @@ public struct CallTarget: FuzzTarget {
     }
 
     static func checkRunning(_ failure: ReplicaFailure?) throws(PropertyBreach) {
-        try require(failure == nil, "no call stops a member", failure?.description ?? "")
+        try require(failure == nil, "no request stops a member", failure?.description ?? "")
     }
 
     private static var settings: ReplicaSettings {
@@ -100,7 +100,7 @@ public struct CallTarget: FuzzTarget {
         return settings
     }
 
-    /// A member of a cluster of one, which leads.
+    /// Returns the leader of a single-member cluster.
     private static func leader() -> ReplicaDriver {
         var disk = MemoryDisk()
         try? RecoveredReplica.initialize(
@@ -109,23 +109,24 @@ public struct CallTarget: FuzzTarget {
         guard
             let recovered = try? RecoveredReplica.open(
                 &disk, identity: LogImage.identity, limits: settings.store)
-        else { preconditionFailure("a fresh directory can be opened") }
+        else { preconditionFailure("a new data directory must open") }
         var driver = ReplicaDriver(recovered, disk: disk, settings: settings)
         driver.handle(.start)
         while !driver.status.isLeader { driver.fireTimer() }
         return driver
     }
 
-    /// The kind of an answer.
+    /// Checks the responses to one request and returns the kind of outcome.
     static func judge(
         _ answers: [Result<[UInt8], RequestFailure>], _ kind: ClientRequest.Kind
     ) throws(PropertyBreach) -> String {
-        try require(answers.count == 1, "a call is answered once", "\(answers.count) answers")
+        try require(
+            answers.count == 1, "a request gets exactly one response", "\(answers.count) responses")
         switch answers[0] {
         case .failure(let failure):
             try require(
                 failure.error.code != .ok && !failure.error.message.isEmpty,
-                "a failure has a code and a text")
+                "a failure has a code and a message")
             return String(failure.error.message.prefix(60))
         case .success(let message):
             switch kind {
@@ -155,13 +156,13 @@ public struct CallTarget: FuzzTarget {
             case .memory(.provisional):
                 try Answers.check(message, as: Etcdserverpb_TxnResponse.self)
             case .barrier, .probe, .changeMembership, .member, .moveLeader:
-                try require(message.isEmpty, "a barrier's answer is empty")
+                try require(message.isEmpty, "a barrier's response is empty")
             }
             return "answered"
         }
     }
 
-    /// What the member wrote leads to the same keys, leases and revision.
+    /// Checks that a restart from the member's disk restores the same keys, leases and revision.
     private static func restart(_ driver: inout ReplicaDriver) throws(PropertyBreach) {
         var disk = driver.disk
         let recovered: RecoveredReplica
@@ -169,7 +170,7 @@ public struct CallTarget: FuzzTarget {
             recovered = try RecoveredReplica.open(
                 &disk, identity: LogImage.identity, limits: settings.store)
         } catch {
-            throw PropertyBreach("a member starts from what it wrote", seen: "\(error)")
+            throw PropertyBreach("a member can restart from its disk", seen: "\(error)")
         }
         var again = ReplicaDriver(recovered, disk: disk, settings: settings)
         again.handle(.start)
@@ -180,10 +181,11 @@ public struct CallTarget: FuzzTarget {
 
     static func checkRestarted(_ again: [String], _ before: [String]) throws(PropertyBreach) {
         try require(
-            again == before, "a member starts with what it had", "\(again) instead of \(before)")
+            again == before, "a member restarts with the same state",
+            "\(again) instead of \(before)")
     }
 
-    /// The state but for what members say of themselves, which they may say again.
+    /// Summarizes the state without the member attributes, which a restart may publish again.
     private static func summary(_ driver: inout ReplicaDriver) -> [String] {
         let id: RequestID = 1 << 20
         driver.handle(.requests([ClientRequest(id: id, kind: .hashKV, body: [])]))

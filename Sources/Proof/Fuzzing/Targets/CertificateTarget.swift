@@ -1,24 +1,24 @@
 import ByteCoding
 import Certificates
 
-/// What strangers show of themselves, and the files of whoever runs a member.
+/// Fuzzes the certificates that peers present, and the operator's PEM files and CRLs.
 public struct CertificateTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "certificates"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        certificates, revocation lists and PEM files: a typed error, or texts that fit on a line of the log
+        certificates, CRLs and PEM files: a typed error, or descriptions that fit on one log line
         """
-    /// See `FuzzTarget`.
+    /// Byte strings that are common in this format.
     public let tokens: [[UInt8]] = [
         [0x55, 0x1d, 0x11], [0x30, 0x80], [0x30, 0x84, 0x7f, 0xff, 0xff, 0xff], [0x17, 0x0d],
         Array("-----BEGIN X509 CRL-----\n".utf8), Array("-----END X509 CRL-----\n".utf8),
     ]
 
-    /// A target for certificates.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let template = SelfSignedCertificate(
             commonName: "node1", hosts: ["a.example", "10.0.0.1", "fd00::1"],
@@ -27,7 +27,7 @@ public struct CertificateTarget: FuzzTarget {
         guard let certificate = try? template.reproducible(seed: Array(1...32)) else {
             preconditionFailure("the seed certificate is valid")
         }
-        // Serial 5, taken back on the first of January 2026.
+        // Serial number 5, revoked on 1 January 2026.
         let date: [UInt8] = [0x17, 13] + Array("260101000000Z".utf8)
         let revoked: [UInt8] = [0x30, 0x14, 0x30, 0x12, 0x02, 1, 5] + date
         let content: [UInt8] = [0x30, 0, 0x30, 0] + date + revoked
@@ -39,7 +39,7 @@ public struct CertificateTarget: FuzzTarget {
         return [certificate, list] + files
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         let file = PEMFile(input)
@@ -70,12 +70,13 @@ public struct CertificateTarget: FuzzTarget {
         _ block: PEMFile.Block, writtenAs text: [UInt8]
     ) throws(PropertyBreach) {
         try require(
-            PEMFile(text).blocks.map(\.bytes) == [block.bytes], "a block is written as it was read")
+            PEMFile(text).blocks.map(\.bytes) == [block.bytes], "a PEM block survives a round trip")
     }
 
     static func requireLine(_ text: String) throws(PropertyBreach) {
         try require(
-            !text.unicodeScalars.contains(where: \.isBreaking), "an objection is one line of text",
+            !text.unicodeScalars.contains(where: \.isBreaking),
+            "a certificate error fits on one line",
             text)
     }
 }

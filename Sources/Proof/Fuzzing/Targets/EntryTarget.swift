@@ -2,25 +2,25 @@ import EtcdMessages
 import EtcdWire
 import KVCore
 
-/// Entries of a log, applied one after the other to a store; each behind its length.
+/// Fuzzes apply with a sequence of length-prefixed log entries.
 public struct EntryTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "entries"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        committed entries with any content: applying is total, a failure changes nothing, two stores \
-        stay equal, answers can be read, and the state survives a snapshot
+        arbitrary committed entries: apply handles every entry, a failure changes nothing, two \
+        stores stay equal, responses are decodable, and the state survives a snapshot
         """
 
-    /// A target for applied entries.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         [Parts.join(StoreSeeds.entries)] + StoreSeeds.entries.map { Parts.join([$0, $0]) }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var entries = Parts.split(input[...])
         let donor = mutator.other()
@@ -30,7 +30,7 @@ public struct EntryTarget: FuzzTarget {
         return Parts.join(entries.prefix(40)).prefixArray(Mutator.maximumBytes)
     }
 
-    /// Keeps the envelope most of the time.
+    /// Mutates an entry, usually leaving its envelope header intact.
     static func change(_ entry: inout [UInt8], _ mutator: inout Mutator) {
         let head = Envelope.FormatVersion(rawValue: entry.first ?? 0)?.headerBytes ?? .max
         guard entry.count > head, !mutator.once(in: 6) else {
@@ -45,7 +45,7 @@ public struct EntryTarget: FuzzTarget {
             + (isProtobuf ? ProtobufTree.mutate(body, &mutator) : mutator.damage(body))
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         var store = Store(limits: StoreLimits(quotaBytes: 20_000), membership: LogSeeds.membership)
@@ -60,12 +60,13 @@ public struct EntryTarget: FuzzTarget {
                 kind: envelope.kind, origin: envelope.origin, authRevision: envelope.authRevision,
                 time: envelope.formatVersion == .timed ? envelope.time : nil, user: envelope.user,
                 extras: envelope.extras, body: envelope.body)
-            try require(again == bytes, "an envelope is written back as it was read")
+            try require(again == bytes, "an envelope survives a round trip")
             let outcome = try Self.apply(envelope, UInt64(position + 1), &store)
             trace.note(outcome)
             isAccepted = isAccepted || !outcome.hasPrefix("failure")
             _ = try Self.apply(envelope, UInt64(position + 1), &twin)
-            // What has been trimmed is nobody's business but the store's own.
+            // Only the twin trims its history: trimming is local and must not affect the replicated
+            // state.
             _ = twin.compactStep(budget: 3)
         }
         try Self.checkEqual(&store, &twin)
@@ -74,7 +75,7 @@ public struct EntryTarget: FuzzTarget {
         return Behaviour(isAccepted: isAccepted, trace)
     }
 
-    /// Applies an entry and checks what must hold for it alone; returns the kind of outcome.
+    /// Applies an entry, checks the per-entry properties, and returns the kind of outcome.
     private static func apply(
         _ envelope: Envelope, _ index: UInt64, _ store: inout Store
     ) throws(PropertyBreach) -> String {
@@ -93,7 +94,8 @@ public struct EntryTarget: FuzzTarget {
             clusterID: 1, memberID: 1, revision: store.revision, raftTerm: 1)
         _ = result.encodeResponse(header, into: &message)
         switch result.outcome {
-        case .largeDeletion: preconditionFailure("nothing is deferred without bounds")
+        case .largeDeletion:
+            preconditionFailure("a deletion is deferred only if the response has a size limit")
         case .failure(let error): return "failure \(error.message)"
         case .put:
             try Answers.check(message, as: Etcdserverpb_PutResponse.self)
@@ -127,13 +129,14 @@ extension EntryKind {
     fileprivate var endsLeases: Bool { self == .leaseRevoke || self == .leaseExpiry }
 }
 
-/// What one entry did to a store.
+/// Checks the effect of one entry on a store.
 struct EntryCheck {
     typealias State = (revision: Int64, hash: UInt64, bytes: UInt64)
     var before: State
     var after: State
     var changeCount: Int
-    /// Whether it may have ended several leases, each with its keys and its last will.
+    /// Whether the entry can revoke leases. Each lease and each last will can take its own
+    /// revision.
     var endsLeases = false
     /// Why the entry failed, if it did.
     var failure: String?
@@ -143,7 +146,7 @@ struct EntryCheck {
         try require(
             endsLeases && changeCount > 0
                 ? (1...changeCount).contains(made) : made == min(changeCount, 1),
-            "a revision is made exactly when something changes",
+            "the revision increases if and only if a key changes",
             "\(after.revision) after \(before.revision)")
         try require(
             failure == nil

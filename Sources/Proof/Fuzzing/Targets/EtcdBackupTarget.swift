@@ -2,19 +2,19 @@ import EtcdBackup
 import KVCore
 import TestSupport
 
-/// A backup of etcd's on its way into a store.
+/// Fuzzes the import of an etcd snapshot into a store.
 public struct EtcdBackupTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "etcd-backup"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        a snapshot of etcd's, checksums put right: a typed error, or a store that can be written and read
+        an etcd snapshot with repaired checksums: a typed error, or a store that survives a round trip
         """
 
-    /// A target for backups of etcd's.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         [nil, 0, 3].map { BoltImage.backup(freePages: $0) } + [
             BoltImage.bytes([("key", [])]), Self.backupWithUsers,
@@ -36,12 +36,12 @@ public struct EtcdBackupTarget: FuzzTarget {
         ])
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         guard !input.isEmpty, !mutator.once(in: 8) else { return mutator.damage(input) }
         var bytes = input
         for _ in 0...mutator.below(3) {
-            // Pages begin with what leads on: their kind, their counts, and where things are.
+            // Favour the start of a page, which holds its kind, counts and offsets.
             let page = mutator.below(bytes.count / BoltImage.pageBytes + 1) * BoltImage.pageBytes
             let place = page + mutator.below(mutator.once(in: 2) ? 64 : BoltImage.pageBytes)
             guard place < bytes.count else { continue }
@@ -51,7 +51,7 @@ public struct EtcdBackupTarget: FuzzTarget {
         return bytes
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         var store = StoreImport()
@@ -77,7 +77,7 @@ public struct EtcdBackupTarget: FuzzTarget {
 
     static func check(_ error: EtcdBackupError) throws(PropertyBreach) {
         if case .unreadable = error {
-            throw PropertyBreach("only bytes that are there are asked for")
+            throw PropertyBreach("reads stay within the file")
         }
     }
 
@@ -102,7 +102,7 @@ public struct EtcdBackupTarget: FuzzTarget {
         return true
     }
 
-    /// The keys of what is written of a state, or why it can't be read.
+    /// Writes a snapshot of the state, reads it back, and returns its key count or the error.
     private static func readBack(_ state: RestoredState) -> Result<Int, SnapshotError> {
         var encoder = SnapshotEncoder(state.view)
         var decoder = SnapshotDecoder()
@@ -115,12 +115,12 @@ public struct EtcdBackupTarget: FuzzTarget {
         }
     }
 
-    /// The restore itself is a change, of one key more.
+    /// Checks the key count after the round trip. The restore itself adds one key.
     static func check(
         _ read: Result<Int, SnapshotError>, takenOver keyCount: Int
     ) throws(PropertyBreach) {
         try require(
-            read == .success(keyCount + 1), "what was taken over can be written and read", "\(read)"
+            read == .success(keyCount + 1), "an imported store survives a round trip", "\(read)"
         )
     }
 }

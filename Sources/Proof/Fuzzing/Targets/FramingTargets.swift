@@ -2,21 +2,22 @@ import HTTP2
 import NIOCore
 import NIOHPACK
 
-/// Bytes of DATA frames as gRPC messages. The first byte of an input chooses the piece size.
+/// Fuzzes the assembly of gRPC messages from DATA frames. The first byte of an input selects the
+/// chunk size.
 public struct MessageFramingTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "grpc-framing"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        length-prefixed gRPC messages: in pieces of any size they are those that a second, plain \
-        reader finds, and a violation is found where it finds one
+        length-prefixed gRPC messages: for any chunk size, a simple reference decoder finds the \
+        same messages and the same violation
         """
     static let maximumMessageBytes = 1_000
 
-    /// A target for the messages in DATA frames.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let small = WireFrame.message([1, 2, 3])
         let large = WireFrame.message([UInt8](repeating: 5, count: 900))
@@ -26,7 +27,7 @@ public struct MessageFramingTarget: FuzzTarget {
         ]
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         guard mutator.once(in: 2) else { return mutator.damage(input) }
         var parts = Self.read(input.dropFirst()).messages.map { WireFrame.message($0) }
@@ -36,14 +37,14 @@ public struct MessageFramingTarget: FuzzTarget {
         return [UInt8(mutator.below(64))] + parts.flatMap(\.self).prefixArray(20_000)
     }
 
-    /// What a stream of bytes comes to.
+    /// The result of decoding a byte stream.
     struct Reading: Equatable {
         var messages: [[UInt8]] = []
-        /// Whether the stream breaks a rule behind these messages.
+        /// Whether a framing violation follows these messages.
         var isViolated = false
     }
 
-    /// The plain reader.
+    /// Decodes the stream with the reference decoder.
     static func read(_ bytes: ArraySlice<UInt8>) -> Reading {
         var reading = Reading()
         var rest = bytes
@@ -61,7 +62,7 @@ public struct MessageFramingTarget: FuzzTarget {
         return reading
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         guard let first = input.first else { return Behaviour(isAccepted: false) }
         let found = try Self.assemble(input.dropFirst(), piece: Int(first) + 1)
@@ -73,7 +74,9 @@ public struct MessageFramingTarget: FuzzTarget {
     }
 
     static func compare(_ found: Reading, _ expected: Reading) throws(PropertyBreach) {
-        try require(found == expected, "two readers find the same", "\(found) and \(expected)")
+        try require(
+            found == expected, "the reference decoder finds the same messages",
+            "\(found) and \(expected)")
     }
 
     private static func assemble(
@@ -83,7 +86,7 @@ public struct MessageFramingTarget: FuzzTarget {
         var assembly = MessageAssembly()
         var rest = bytes
         while !rest.isEmpty {
-            // What stands around the range must not be read.
+            // Surround the chunk with bytes that the decoder must not read.
             let part = rest.prefix(piece)
             let received = [0, 0, 0, 0, 1] + part + [0, 0]
             var range = 5..<(5 + part.count)
@@ -94,7 +97,7 @@ public struct MessageFramingTarget: FuzzTarget {
                 {
                 case .message(let message): reading.messages.append(message)
                 case .incomplete:
-                    try require(range.isEmpty, "every byte is taken")
+                    try require(range.isEmpty, "every byte is consumed")
                     break taking
                 case .violation:
                     reading.isViolated = true
@@ -103,27 +106,28 @@ public struct MessageFramingTarget: FuzzTarget {
             }
             try require(
                 assembly.bytes.count <= min(maximumMessageBytes, bytes.count),
-                "no more is held than came")
+                "no more bytes are buffered than were received")
         }
         return reading
     }
 }
 
-/// Header blocks of one connection, each behind its length as two bytes, big-endian.
+/// Fuzzes HPACK decoding with the header blocks of one connection, each prefixed with its length as
+/// two big-endian bytes.
 public struct HeaderBlockTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "hpack"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        header blocks: comparing them with remembered ones gives what decoding each gives, and a \
-        list beyond its bound is refused
+        header blocks: the cache returns the same fields as decoding each block, and an oversized \
+        header list is rejected
         """
     static let maximumListBytes = 2_000
 
-    /// A target for header blocks.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Byte strings that are common in this format.
     public var tokens: [[UInt8]] {
         [
             [0x20], [0x3f, 0xe1, 0x1f], [0x3f, 0x45], [0x40, 1, 0x78, 1, 0x79], [0xbe], [0x83],
@@ -131,7 +135,7 @@ public struct HeaderBlockTarget: FuzzTarget {
         ]
     }
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
         let fields = WireFrame.requestFields
@@ -157,7 +161,7 @@ public struct HeaderBlockTarget: FuzzTarget {
         return blocks
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var blocks = Self.split(input)
         let others = Self.split(mutator.other())
@@ -170,18 +174,18 @@ public struct HeaderBlockTarget: FuzzTarget {
         return Self.joined(blocks.map { $0.prefixArray(8_000) }.prefix(32).map(\.self))
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var ours = HeaderDecoder<HPACKHeaders>(maximumHeaderListBytes: Self.maximumListBytes) {
             fields, _ in fields
         }
         return try Self.check(input) { block throws(HTTP2ConnectionError) in
-            // In the middle of a larger buffer, as blocks are.
+            // Embed the block in a larger buffer, as in production.
             return try ours.decode([0xff] + block + [0xff], 1..<(1 + block.count), opening: true)
         }
     }
 
-    /// Holds a decoder against NIOHPACK's, used for every block.
+    /// Compares a decoder with NIOHPACK's, which decodes every block without a cache.
     static func check(
         _ input: [UInt8],
         decode: ([UInt8]) throws(HTTP2ConnectionError) -> HPACKHeaders
@@ -197,7 +201,7 @@ public struct HeaderBlockTarget: FuzzTarget {
             do throws(HTTP2ConnectionError) {
                 found = try decode(block)
             } catch {
-                try require(expected == nil, "both decoders refuse the same", error.reason)
+                try require(expected == nil, "both decoders reject the same input", error.reason)
                 trace.note(error.reason)
                 return Behaviour(isAccepted: false, trace)
             }

@@ -4,20 +4,20 @@ import NIOCore
 import NIOHPACK
 import TestSupport
 
-/// What a server sends to our HTTP/2 client, which has four calls under way.
+/// Fuzzes the HTTP/2 client with bytes from a server, while four RPCs are in flight.
 public struct HTTP2ClientTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "http2-client"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        HTTP/2, HPACK and gRPC framing of a client: frames sent are well formed, each call ends at \
-        most once and holds a stream until then, and pieces of any size mean the same
+        a client's HTTP/2, HPACK and gRPC framing: sent frames are well formed, each RPC ends at \
+        most once and holds a stream until then, and chunking does not affect the result
         """
 
-    /// A target for the client's half.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Byte strings that are common in this format.
     public var tokens: [[UInt8]] {
         [WireFrame.settings(), .acknowledgement, .ping, .windowUpdate(0, 1)].map(\.bytes)
             + [[0x88], [0x3f, 0xe1, 0x1f], [0x20]]
@@ -25,7 +25,7 @@ public struct HTTP2ClientTarget: FuzzTarget {
 
     static let answerFields = [(":status", "200"), ("content-type", "application/grpc")]
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
         func block(_ fields: [(String, String)]) -> [UInt8] { WireFrame.block(fields, &encoder) }
@@ -49,12 +49,12 @@ public struct HTTP2ClientTarget: FuzzTarget {
         return [start + answers, start + refusals].map { $0.flatMap(\.bytes) }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         WireFrame.mutate(input[...], fields: Self.answerFields + [("grpc-status", "0")], &mutator)
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var random = Seeded(seed: stableHash(input))
         var whole = ClientDriver()
@@ -66,7 +66,7 @@ public struct HTTP2ClientTarget: FuzzTarget {
     }
 }
 
-/// Drives a client the way its handler does and holds it to its promises.
+/// Drives a client as its channel handler does, and checks its guarantees.
 struct ClientDriver: ~Copyable {
     private var core: ClientCore
     private var sent = SentFrames(isServer: false)
@@ -74,7 +74,7 @@ struct ClientDriver: ~Copyable {
     private(set) var order = ClientOrder()
 
     private static let head = WireFrame.block(WireFrame.requestFields)
-    /// Calls under way when the first byte comes; half of them streams.
+    /// The number of RPCs in flight when the first byte arrives. Half of them are streaming.
     static let callCount: UInt64 = 4
 
     init() {
@@ -130,9 +130,9 @@ struct ClientDriver: ~Copyable {
     }
 }
 
-/// What a client holds and has sent, beside what it may.
+/// Checks a client's buffered and sent bytes against their limits.
 struct ClientLoad {
-    /// Received bytes that are held, but for the last piece.
+    /// The buffered input bytes, excluding the last chunk.
     var heldBytes: Int
     var assemblyBytes: Int
     var streams: Int
@@ -141,30 +141,30 @@ struct ClientLoad {
     var receivedBytes: Int
 
     func check() throws(PropertyBreach) {
-        try require(heldBytes <= 16_393, "at most one incomplete frame is held", "\(heldBytes)")
+        try require(heldBytes <= 16_393, "at most one incomplete frame is buffered", "\(heldBytes)")
         try require(assemblyBytes <= 10_000, "incomplete messages are bounded")
         try require(
-            streams == openCalls, "a call holds a stream until it ends",
-            "\(streams) streams, \(openCalls) calls")
-        // A little for each frame, and nothing else: the calls were sent before.
+            streams == openCalls, "an RPC holds a stream until it ends",
+            "\(streams) streams, \(openCalls) RPCs")
+        // The requests were sent earlier, so each received frame may cause only a small reply.
         try require(
             sentBytes <= 2_000 + 40 * (receivedBytes / 9 + 1), "output is bounded by input",
             "\(sentBytes)")
     }
 }
 
-/// What a call's owner is promised: messages, then one end.
+/// Checks the order of an RPC's events: messages, then exactly one end.
 struct ClientOrder {
     private var finished: Set<UInt64> = []
     /// Why the connection failed, once it has.
     private(set) var failure: UInt32?
-    /// What happened but for what depends on when bytes came.
+    /// The events that do not depend on how the input was chunked.
     private(set) var meaning: [String] = []
 
-    /// Calls that have not ended.
+    /// The number of unfinished RPCs.
     var openCount: Int { Int(ClientDriver.callCount) - finished.count }
 
-    /// Takes the next event; returns its kind.
+    /// Checks the next event and returns its kind.
     mutating func take(_ event: borrowing ClientCore.Event) throws(PropertyBreach) -> String {
         try require(failure == nil, "a failed connection has no events")
         switch event {
@@ -198,7 +198,7 @@ struct ClientOrder {
 
     private func check(_ tag: UInt64) throws(PropertyBreach) {
         try require(
-            (1...ClientDriver.callCount).contains(tag), "events carry a call's tag", "\(tag)")
-        try require(!finished.contains(tag), "nothing follows a call's end", "\(tag)")
+            (1...ClientDriver.callCount).contains(tag), "events carry an RPC's tag", "\(tag)")
+        try require(!finished.contains(tag), "no event follows an RPC's end", "\(tag)")
     }
 }

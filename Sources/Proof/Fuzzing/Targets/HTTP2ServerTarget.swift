@@ -4,26 +4,26 @@ import NIOCore
 import NIOHPACK
 import TestSupport
 
-/// What a client sends to the HTTP/2 server, from the connection preface on.
+/// Fuzzes the HTTP/2 server with bytes from a client, starting with the connection preface.
 public struct HTTP2ServerTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "http2-server"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        HTTP/2, HPACK and gRPC framing of a server: frames sent are well formed, events in order, \
-        memory and output bounded, a failed connection silent, and pieces of any size mean the same
+        a server's HTTP/2, HPACK and gRPC framing: well-formed frames, ordered events, bounded \
+        memory and output, no output after a failure, and independence from chunking
         """
 
-    /// A target for the server's half.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Byte strings that are common in this format.
     public var tokens: [[UInt8]] {
         [WireFrame.settings(), .acknowledgement, .ping, .windowUpdate(0, 1)].map(\.bytes)
             + [[0x88], [0x3f, 0xe1, 0x1f], [0x20], [0x40, 1, 0x78, 1, 0x79], [0xbe]]
     }
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         var encoder = HPACKEncoder(allocator: ByteBufferAllocator())
         func head(_ more: [(String, String)] = []) -> [UInt8] {
@@ -56,7 +56,7 @@ public struct HTTP2ServerTarget: FuzzTarget {
         return [conversation(unary), conversation(streaming), conversation(broken)]
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         guard !mutator.once(in: 30), input.starts(with: WireFrame.preface) else {
             return mutator.damage(input)
@@ -66,12 +66,13 @@ public struct HTTP2ServerTarget: FuzzTarget {
                 input.dropFirst(WireFrame.preface.count), fields: WireFrame.requestFields, &mutator)
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var random = Seeded(seed: stableHash(input))
         let isTight = random.next() % 2 == 0
         if random.next() % 2 == 0 {
-            // Weather: the socket is full at times, the owner gives up streams and shuts down.
+            // Inject faults: the socket is sometimes full, and the service resets streams and shuts
+            // down.
             var driver = ServerDriver(isTight: isTight, weather: random)
             try driver.run(input, piece: 1 << Int(random.next() % 12))
             return driver.behaviour
@@ -85,12 +86,12 @@ public struct HTTP2ServerTarget: FuzzTarget {
     }
 }
 
-/// Fails unless the same bytes in other pieces led to the same.
+/// Checks that the same bytes produced the same events when chunked differently.
 func requireSameMeaning(_ whole: [String], _ pieces: [String]) throws(PropertyBreach) {
-    try require(whole == pieces, "pieces of any size mean the same", "\(whole) and \(pieces)")
+    try require(whole == pieces, "chunking does not affect the result", "\(whole) and \(pieces)")
 }
 
-/// Drives a server the way its handler does and holds it to its promises.
+/// Drives a server as its channel handler does, and checks its guarantees.
 struct ServerDriver: ~Copyable {
     private var core: ServerCore
     private let limits: HTTP2Limits
@@ -98,9 +99,9 @@ struct ServerDriver: ~Copyable {
     private var sent = SentFrames(isServer: true)
     private var trace = BehaviourTrace()
     private(set) var order = ServerOrder()
-    /// Bytes of answers given so far.
+    /// The total size of the responses so far.
     private var answerBytes = 0
-    /// What the peer may have granted on the connection so far, at most.
+    /// An upper bound on the connection's flow-control window that the peer has granted.
     private var grantedBytes = 65_535
     private var frameCount = 1
 
@@ -144,7 +145,7 @@ struct ServerDriver: ~Copyable {
         try sent.takeAll(from: &core.engine)
     }
 
-    /// The most that all WINDOW_UPDATE frames of an input can grant.
+    /// Adds up the window that all WINDOW_UPDATE frames of an input can grant.
     private mutating func countGrants(_ input: [UInt8]) {
         let frames = WireFrame.split(input.dropFirst(WireFrame.preface.count)).frames
         frameCount += frames.count
@@ -178,7 +179,7 @@ struct ServerDriver: ~Copyable {
         }
     }
 
-    /// Answers as a service might; what it does follows from the stream's number alone.
+    /// Responds like a service. The behaviour depends only on the stream ID.
     private mutating func react(to event: borrowing ServerCore.Event) {
         switch event {
         case .request(let id, _, let isEnd):
@@ -190,7 +191,7 @@ struct ServerDriver: ~Copyable {
             if id.rawValue % 8 == 5 {
                 core.beginMessage(id, byteCount: 2 * message.count)
                 core.engine.continueMessage(id, message)
-                // Given up halfway: the peer must see a reset.
+                // Fail in the middle of a message: the peer must see a reset.
                 if isLast, message.count % 4 == 3 { return finish(id, GRPCStatus(.keyNotFound)) }
                 core.engine.continueMessage(id, message)
             } else {
@@ -220,65 +221,66 @@ struct ServerDriver: ~Copyable {
     }
 }
 
-/// What a connection holds and has sent, beside what it may.
+/// Checks a connection's buffered and sent bytes against their limits.
 struct ServerLoad {
     var assemblyBytes: Int
-    /// Received bytes that are held, but for the last piece.
+    /// The buffered input bytes, excluding the last chunk.
     var heldBytes: Int
     var openStreams: Int
     var unsentBytes: Int
     var dataBytes: Int
     var sentBytes: Int
-    /// Bytes of answers that the owner gave.
+    /// The total size of the service's responses.
     var answerBytes: Int
-    /// DATA bytes that the peer granted, at most.
+    /// An upper bound on the DATA bytes that the peer has allowed.
     var grantedBytes: Int
-    /// Frames that came, at most.
+    /// An upper bound on the number of received frames.
     var frameCount: Int
 
-    /// The longest answer to one frame that nobody asked the owner about: a refusal whose text
-    /// quotes the request, percent-encoded.
+    /// The longest reply that the engine sends for one frame without involving the service: a
+    /// rejection that quotes the request, percent-encoded.
     private static let maximumReplyBytes = 5_000
 
     func check(_ limits: HTTP2Limits) throws(PropertyBreach) {
         try require(
             assemblyBytes <= limits.maximumAssemblyBytes,
             "incomplete messages stay within their bound", "\(assemblyBytes)")
-        try require(heldBytes <= 16_393, "at most one incomplete frame is held", "\(heldBytes)")
+        try require(heldBytes <= 16_393, "at most one incomplete frame is buffered", "\(heldBytes)")
         try require(
             openStreams <= limits.maximumConcurrentStreams,
             "open streams stay within their bound", "\(openStreams)")
         try require(
-            unsentBytes <= answerBytes + 500 * frameCount, "only answers wait to be sent",
+            unsentBytes <= answerBytes + 500 * frameCount, "only responses are queued for sending",
             "\(unsentBytes)")
-        try require(dataBytes <= grantedBytes, "no more DATA is sent than was granted")
+        try require(dataBytes <= grantedBytes, "sent DATA stays within the flow-control window")
         try require(
             sentBytes <= 1_024 + 2 * answerBytes + Self.maximumReplyBytes * frameCount,
             "output is bounded by input", "\(sentBytes) bytes for \(frameCount) frames")
     }
 }
 
-/// The order that `GRPCService` is promised: a request, its messages, its end; then nothing.
+/// Checks the event order that `GRPCService` relies on: a request, its messages, its end, and
+/// nothing after that.
 struct ServerOrder {
     private var open: Set<UInt32> = []
     private var ended: Set<UInt32> = []
     private var finished: Set<UInt32> = []
     /// Why the connection failed, once it has.
     private(set) var failure: UInt32?
-    /// What happened but for what depends on when bytes came.
+    /// The events that do not depend on how the input was chunked.
     private(set) var meaning: [String] = []
 
     static func tag(_ id: StreamID) -> UInt64 { UInt64(id.rawValue) + 1_000 }
 
     func isOpen(_ id: UInt32) -> Bool { open.contains(id) }
 
-    /// The owner gave the stream up.
+    /// Records that the service has reset the stream.
     mutating func forget(_ id: UInt32) { open.remove(id) }
 
-    /// The owner has answered: it must hear no more of the stream.
+    /// Records that the service has responded. It must receive no more events for the stream.
     mutating func answered(_ id: UInt32) { finished.insert(id) }
 
-    /// Takes the next event; returns its kind.
+    /// Checks the next event and returns its kind.
     mutating func take(_ event: borrowing ServerCore.Event) throws(PropertyBreach) -> String {
         try require(failure == nil, "a failed connection has no events")
         switch event {
@@ -301,13 +303,13 @@ struct ServerOrder {
         case .cancelled(let id, _):
             try require(
                 open.remove(id.rawValue) != nil && !finished.contains(id.rawValue),
-                "an unanswered stream is cancelled, once", "\(id)")
+                "only an unfinished stream is cancelled, and only once", "\(id)")
             meaning.append("cancelled \(id)")
             return "cancelled"
         case .drained(let id, _):
             try require(
                 open.contains(id.rawValue) && !finished.contains(id.rawValue),
-                "an unanswered stream drains", "\(id)")
+                "only an unfinished stream drains", "\(id)")
             return "drained"
         case .failed(let error):
             failure = error.code.rawValue
@@ -319,8 +321,8 @@ struct ServerOrder {
     private func check(_ id: StreamID, _ tag: UInt64) throws(PropertyBreach) {
         try require(
             open.contains(id.rawValue) && !ended.contains(id.rawValue),
-            "messages come between a request and its end", "\(id)")
-        try require(!finished.contains(id.rawValue), "an answered stream is silent", "\(id)")
+            "messages arrive between a request and its end", "\(id)")
+        try require(!finished.contains(id.rawValue), "a finished stream has no events", "\(id)")
         try require(tag == Self.tag(id), "events carry their stream's tag", "\(tag) on \(id)")
     }
 }

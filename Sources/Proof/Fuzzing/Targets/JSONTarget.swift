@@ -4,17 +4,17 @@ import EtcdWire
 import JSONCoding
 import SwiftProtobuf
 
-/// What the JSON gateway reads and writes. The first byte of an input chooses the message, the second
-/// the way: even for text that a client sends, odd for a message that becomes text.
+/// Fuzzes the JSON gateway's transcoder. The first byte of an input selects the message type. The
+/// second selects the direction: JSON to protobuf if even, protobuf to JSON if odd.
 public struct JSONTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "json"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        the JSON gateway's transcoder: a typed error, or a message that SwiftProtobuf reads, with the \
-        meaning that it gives the same text; what is written reads back the same
+        the JSON gateway's transcoder: a typed error, or the same message as SwiftProtobuf decodes; \
+        encoded JSON survives a round trip
         """
-    /// See `FuzzTarget`.
+    /// Byte strings that are common in this format.
     public let tokens = [
         "\"", "{", "}", "[", "]", ",", ":", "\\", "\\u0041", "\\ud83e\\udd9c", "null", "true",
         "false", "-1", "1e3", "\"9223372036854775807\"", "\"YQ==\"", "{}", "\"key\":", "\"limit\":",
@@ -33,10 +33,10 @@ public struct JSONTarget: FuzzTarget {
         Transcoding(.hashKVResponse, Etcdserverpb_HashKVResponse.self),
     ]
 
-    /// A target for both directions.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let messages: [(UInt8, [UInt8])] =
             [
@@ -60,13 +60,13 @@ public struct JSONTarget: FuzzTarget {
             ]
         return messages.flatMap { selector, message in
             var text: [UInt8] = [selector, 0]
-            // Encoders write what has a JSON.
+            // This cannot fail, because the seeds are valid messages.
             try? transcodings[Int(selector)].name.appendJSON(message[...], to: &text)
             return [text, [selector, 1] + message]
         }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         guard input.count > 2 else { return mutator.damage(input) }
         var head = Array(input[..<2])
@@ -76,7 +76,7 @@ public struct JSONTarget: FuzzTarget {
             + (head[1] % 2 == 0 ? mutator.damage(body) : ProtobufTree.mutate(body, &mutator))
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         guard input.count >= 2 else { return Behaviour(isAccepted: false) }
         let transcoding = transcodings[Int(input[0]) % transcodings.count]
@@ -86,7 +86,7 @@ public struct JSONTarget: FuzzTarget {
     }
 }
 
-/// A message of the table and its generated twin.
+/// A message type of the transcoder's table, paired with its generated type.
 struct Transcoding: Sendable {
     let name: MessageName
     let checkText: @Sendable ([UInt8]) throws(PropertyBreach) -> Behaviour
@@ -106,7 +106,7 @@ struct Transcoding: Sendable {
         }
     }
 
-    /// Reads text as a client's.
+    /// Decodes JSON from a client and compares the result with SwiftProtobuf's.
     static func check<Generated: Message & Equatable>(
         _ text: [UInt8], _ type: Generated.Type,
         read: ([UInt8]) throws(JSONReader.Fault) -> [[UInt8]]
@@ -120,25 +120,27 @@ struct Transcoding: Sendable {
             }
             message = first
         } catch {
-            try require(error.offset <= text.count, "a fault lies within the text")
+            try require(error.offset <= text.count, "an error offset is within the input")
             trace.note(String(error.reason.prefix(12)))
             return Behaviour(isAccepted: false, trace)
         }
         guard let ours = decoded(message, as: type) else {
-            throw PropertyBreach("a message that was read is one")
+            throw PropertyBreach("decoded JSON is a valid protobuf message")
         }
         for field in RawField.split(message[...]) ?? [] { trace.note("field \(field.number)") }
         var options = JSONDecodingOptions()
         options.messageDepthLimit = 1_000
-        // It refuses some of what etcd's gateway takes.
+        // SwiftProtobuf rejects some input that etcd's gateway accepts.
         if let theirs = try? Generated(jsonUTF8Bytes: text, options: options) {
-            try require(ours == theirs, "both understand the same text", "\(ours) and \(theirs)")
+            try require(
+                ours == theirs, "SwiftProtobuf decodes the JSON to the same message",
+                "\(ours) and \(theirs)")
             trace.note("agreed")
         }
         return Behaviour(isAccepted: true, trace)
     }
 
-    /// Writes bytes as JSON that may be a message.
+    /// Encodes a possibly invalid message as JSON and checks the result with SwiftProtobuf.
     static func check<Generated: Message & Equatable>(
         _ message: [UInt8], _ type: Generated.Type,
         write: ([UInt8], inout [UInt8]) throws(WireError) -> Void
@@ -156,15 +158,16 @@ struct Transcoding: Sendable {
         options.messageDepthLimit = 1_000
         guard let read = try? Generated(jsonUTF8Bytes: text, options: options) else {
             throw PropertyBreach(
-                "what was written is JSON of the message",
+                "SwiftProtobuf accepts the encoded JSON",
                 seen: String(decoding: text, as: UTF8.self))
         }
         for field in RawField.split(message[...]) ?? [] {
             trace.note("field \(min(field.number, 65))")
         }
-        // Texts that aren't UTF-8 are mended, and SwiftProtobuf refuses them.
+        // The transcoder repairs strings that are not UTF-8, whereas SwiftProtobuf rejects them.
         if let meant = decoded(message, as: type) {
-            try require(read == meant, "the JSON means what the message does", "\(read), \(meant)")
+            try require(
+                read == meant, "the encoded JSON is equivalent to the message", "\(read), \(meant)")
         }
         return Behaviour(isAccepted: true, trace)
     }

@@ -1,28 +1,28 @@
 import DurableLog
 import TestSupport
 
-/// Damage done to logs that were written and synced. The first byte of an input chooses the log;
-/// then each five bytes are one blow: kind, segment, two bytes of place, what is written there.
+/// Fuzzes recovery with corruption of synced logs. The first byte of an input selects the log. Each
+/// further five bytes describe one fault: its kind, segment, offset (two bytes) and data.
 public struct LogDamageTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "log-damage"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        damage to synced bytes of a log: it is reported, or harmless; a batch is lost silently only \
-        where no intact batch behind it proves that it was synced
+        corruption of a log's synced bytes: it is reported or harmless; a batch is lost silently \
+        only if no later intact batch proves that it was synced
         """
 
-    /// A target for damaged logs.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         (0..<UInt8(LogSeeds.all.count)).flatMap { log in
             [[log], [log, 0, 0, 4, 10, 1], [log, 1, 0, 3, 0, 0], [log, 2, 0, 6, 2, 4]]
         }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var log = input.first ?? 0
         if mutator.once(in: 4) { log = UInt8(mutator.below(LogSeeds.all.count)) }
@@ -36,7 +36,7 @@ public struct LogDamageTarget: FuzzTarget {
         return [log] + blows.prefix(24).flatMap { ($0 + [0, 0, 0, 0, 0]).prefix(5) }
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         guard let first = input.first else { return Behaviour(isAccepted: false) }
         let log = Self.logs[Int(first) % Self.logs.count]
@@ -50,7 +50,7 @@ public struct LogDamageTarget: FuzzTarget {
             recovered = try LogRecovery.open(&disk, identity: LogImage.identity)
         } catch {
             let isDamaged = !log.isUnchanged(&disk)
-            try require(isDamaged, "a log without damage can be opened", "\(error)")
+            try require(isDamaged, "an intact log can be opened", "\(error)")
             trace.note(LogTarget.kind(error))
             return Behaviour(isAccepted: false, trace)
         }
@@ -59,14 +59,14 @@ public struct LogDamageTarget: FuzzTarget {
         return Behaviour(isAccepted: true, trace)
     }
 
-    /// What recovery says must be what a prefix of the batches says, and each batch behind the
-    /// prefix must be damaged.
+    /// Checks that the recovered state is that of a prefix of the batches, and that every batch
+    /// after the prefix is corrupt.
     static func check(
         _ state: LogState, of log: WrittenLog, _ disk: inout MemoryDisk
     ) throws(PropertyBreach) {
         let intact = log.intactBatches(&disk)
         guard let last = intact.last(where: \.isIntact) else {
-            throw PropertyBreach("a log without an intact batch is refused")
+            throw PropertyBreach("a log without an intact batch is rejected")
         }
         let needed = log.states[last.position...]
         try require(
@@ -108,7 +108,7 @@ public struct LogDamageTarget: FuzzTarget {
     static let logs = LogSeeds.all.map(WrittenLog.init)
 }
 
-/// What a recovered log says, without where it was cut.
+/// The contents of a recovered log, without the position of its tail.
 struct LogState: Equatable, Sendable {
     let vote: RecordedVote
     let base: LogBase
@@ -121,11 +121,11 @@ struct LogState: Equatable, Sendable {
     }
 }
 
-/// A log as it was written, and what it said after each of its batches.
+/// An intact log, with its state after each batch.
 struct WrittenLog: Sendable {
     let disk: MemoryDisk
     let batches: [LogImage.Batch]
-    /// By batch: what a log that ends with it says.
+    /// For each batch, the state of a log that ends with it.
     let states: [LogState]
     private let original: [[UInt8]]
 
@@ -142,13 +142,13 @@ struct WrittenLog: Sendable {
             shorter.replace(Array(image.batches()[...last]))
             var disk = shorter.disk()
             guard let log = try? LogRecovery.open(&disk, identity: LogImage.identity) else {
-                preconditionFailure("a prefix of a log is a log")
+                preconditionFailure("every prefix of a log must be recoverable")
             }
             return LogState(log)
         }
     }
 
-    /// Whether every file still is what was written.
+    /// Whether every file still has its original contents.
     func isUnchanged(_ disk: inout MemoryDisk) -> Bool {
         var original = self.disk
         for segment in 0..<LogImage.maximumSegments {
@@ -158,10 +158,10 @@ struct WrittenLog: Sendable {
         return true
     }
 
-    /// Which batches stand unchanged at their place.
+    /// Returns, for each batch, whether it is unchanged at its original offset.
     func intactBatches(_ disk: inout MemoryDisk) -> [(position: Int, isIntact: Bool)] {
         batches.enumerated().map { position, batch in
-            // Behind the checksum there are only zeroes, which nobody reads.
+            // Ignore the padding after the checksum, which recovery does not read.
             let range = batch.offset..<(batch.offset + 24 + batch.payload.count + 36)
             let bytes = (try? disk.bytes(of: LogImage.file(batch.segment))) ?? []
             let isIntact =

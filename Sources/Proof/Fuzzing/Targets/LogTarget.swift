@@ -5,23 +5,23 @@ import RaftCore
 import Replica
 import TestSupport
 
-/// A log directory with any content; an input is a `LogImage`.
+/// Fuzzes recovery with arbitrary log contents. An input is a `LogImage`.
 public struct LogTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "log"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        recovery of a log with any content, checksums put right: an error that says what is wrong, \
-        or a log that makes sense, can be continued, and comes back the same
+        recovery of an arbitrary log with repaired checksums: a typed error, or a consistent log \
+        that can be appended to and recovered again
         """
 
-    /// A target for log files.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] { LogSeeds.all.map(\.bytes) }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var image = LogImage(input)
         guard !mutator.once(in: 4), !image.segments.isEmpty else { return mutator.damage(input) }
@@ -65,7 +65,7 @@ public struct LogTarget: FuzzTarget {
         }
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         let image = LogImage(input)
@@ -75,17 +75,17 @@ public struct LogTarget: FuzzTarget {
         do throws(LogError) {
             recovered = try LogRecovery.open(&disk, identity: LogImage.identity)
         } catch {
-            try require(disk.callCount == calls, "reading changes nothing")
+            try require(disk.callCount == calls, "recovery does not modify the disk")
             trace.note(Self.kind(error))
             return Behaviour(isAccepted: false, trace)
         }
-        try require(disk.callCount == calls, "reading changes nothing")
+        try require(disk.callCount == calls, "recovery does not modify the disk")
         try Self.checkSense(recovered)
         trace.note(recovered.tornTail == nil ? "whole" : "torn")
         trace.note(recovered.entries.isEmpty ? "empty" : "entries")
         let tail = recovered.tail
         let largest = max(recovered.lastIndex, tail.nextBatchNumber, recovered.epoch)
-        // A log at the end of all numbers can be read, but not continued.
+        // A log whose counters are close to overflow can be read, but not appended to.
         if largest < 1 << 62, !image.hasBatch(behind: Int(tail.segment) - 1, tail.offset) {
             try Self.checkContinuation(recovered, disk)
         }
@@ -112,10 +112,11 @@ public struct LogTarget: FuzzTarget {
                 "\(entry.index) after \(last)")
             last = entry.index
         }
-        try require(log.commitIndex <= log.lastIndex, "what is committed is there")
+        try require(log.commitIndex <= log.lastIndex, "the commit index is within the log")
     }
 
-    /// What is written behind a recovered log comes back together with it.
+    /// Checks that an entry appended to a recovered log is recovered together with the earlier
+    /// ones.
     static func checkContinuation(
         _ recovered: RecoveredLog, _ disk: MemoryDisk
     ) throws(PropertyBreach) {
@@ -123,22 +124,23 @@ public struct LogTarget: FuzzTarget {
         let new = LogEntry(
             index: recovered.lastIndex + 1, term: recovered.vote.term, bytes: [1, 2, 3])
         writer.append(.init(entries: [new]), token: 1, commitIndex: recovered.commitIndex)
-        // A file of the name of the next segment may stand in the way; that is no silent loss.
+        // The append can fail if the next segment's file already exists. That is not a silent loss.
         guard writer.failure == nil else { return }
         try require(writer.durable == 1, "an append to a recovered log completes")
         let again: RecoveredLog
         do throws(LogError) {
             again = try LogRecovery.open(&writer.disk, identity: LogImage.identity)
         } catch {
-            throw PropertyBreach("a continued log can be opened", seen: "\(error)")
+            throw PropertyBreach("a log can be reopened after an append", seen: "\(error)")
         }
-        try require(again.entries == recovered.entries + [new], "a continued log keeps its entries")
+        try require(
+            again.entries == recovered.entries + [new], "a log keeps its entries after an append")
         try require(
             again.vote == recovered.vote && again.base == recovered.base,
-            "a continued log keeps its vote and base")
+            "a log keeps its vote and base after an append")
     }
 
-    /// A member either starts from the directory or says why not.
+    /// Starts a member from the directory. It must either run or fail with a typed error.
     private static func startReplica(
         _ disk: MemoryDisk, _ trace: inout BehaviourTrace
     ) throws(PropertyBreach) {

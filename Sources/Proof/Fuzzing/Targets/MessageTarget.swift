@@ -1,15 +1,15 @@
 import EtcdMessages
 import SwiftProtobuf
 
-/// Messages that are read with the generated code. The first byte of an input chooses the type, the
+/// Fuzzes the generated protobuf decoders. The first byte of an input selects the type, and the
 /// rest is the message.
 public struct MessageTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "messages"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        generated decoders of cold requests, and of every answer a client reads: what they accept \
-        is written back to something they read the same
+        generated decoders of infrequent requests and of all responses that a client reads: \
+        accepted input survives a round trip
         """
     private let types: [any (Message & Equatable).Type] = [
         Etcdserverpb_AlarmRequest.self, Etcdserverpb_AuthUserAddRequest.self,
@@ -26,10 +26,10 @@ public struct MessageTarget: FuzzTarget {
         V3electionpb_ProclaimRequest.self, V3electionpb_LeaderResponse.self,
     ]
 
-    /// A target for cold requests and answers.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let header = Etcdserverpb_ResponseHeader.with {
             ($0.clusterID, $0.memberID, $0.revision, $0.raftTerm) = (9, 8, 7, 6)
@@ -66,14 +66,14 @@ public struct MessageTarget: FuzzTarget {
             }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var selector = input.first ?? 0
         if mutator.once(in: 12) { selector = UInt8(mutator.below(types.count)) }
         return [selector] + ProtobufTree.mutate(Array(input.dropFirst()), &mutator)
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         guard let selector = input.first else { return Behaviour(isAccepted: false) }
         let type = types[Int(selector) % types.count]
@@ -86,7 +86,7 @@ public struct MessageTarget: FuzzTarget {
         try roundTrip(bytes, name: type.protoMessageName) { try type.init(serializedBytes: $0) }
     }
 
-    /// Reads, writes and reads again.
+    /// Checks that a decoded message is unchanged after encoding and decoding it again.
     static func roundTrip<Value: Message & Equatable>(
         _ bytes: [UInt8], name: String, decode: ([UInt8]) throws -> Value
     ) throws(PropertyBreach) -> Behaviour {
@@ -103,7 +103,7 @@ public struct MessageTarget: FuzzTarget {
             trace.note("field \(min(field.number, 65))")
         }
         let again = try? decode(RequestSeeds.encoded(value))
-        try require(again == value, "a message that was written reads back the same", name)
+        try require(again == value, "a message survives a round trip", name)
         return Behaviour(isAccepted: true, trace)
     }
 }

@@ -5,21 +5,22 @@ import RaftCore
 import Replica
 import TestSupport
 
-/// Frames from the other two members of a cluster. The first byte of an input chooses what the
-/// member is; each part behind it is a frame behind its sender, or an event of the link or clock.
+/// Fuzzes a member with frames from its two peers. The first byte of an input selects the member's
+/// role. Each further part is a frame prefixed with its sender, a connection event or a timer
+/// event.
 public struct PeerTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "peers"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        frames from other members, checksum and hello passed: a fault, a typed stop or an answer \
-        that a member reads; terms and commits never go back, and the disk stays readable
+        peer frames after the checksum and hello: an error, a typed stop or a decodable response; \
+        the term and commit index never decrease, and the disk stays readable
         """
 
-    /// A target for frames from peers.
+    /// Creates the target.
     public init() {}
 
-    /// What the member is when the frames come.
+    /// The member's state when the first frame arrives.
     private enum Scene: UInt8, CaseIterable {
         case fresh
         case follower
@@ -31,7 +32,7 @@ public struct PeerTarget: FuzzTarget {
         members: (1...3).map { .init(id: $0, peerURLs: ["http://n\($0)"], role: .voter) },
         removedIDs: [])
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let traffic = PeerTraffic.recorded
         return Scene.allCases.flatMap { scene in
@@ -43,7 +44,7 @@ public struct PeerTarget: FuzzTarget {
         } + PeerTraffic.rare.map { [Scene.leader.rawValue] + Parts.join([$0]) }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var scene = input.first ?? 0
         if mutator.once(in: 6) { scene = UInt8(mutator.below(Scene.allCases.count)) }
@@ -60,7 +61,8 @@ public struct PeerTarget: FuzzTarget {
         case 0 where !frame.isEmpty: frame[0] = UInt8(mutator.below(8))
         case 1, 2,
             3 where frame.count >= 10:
-            // A field of eight bytes, mostly with a number that is near enough to matter.
+            // Overwrite an eight-byte field, usually with a number small enough to be a plausible
+            // index or term.
             let places = [2, 10, 18, 26, 34, 42].filter { $0 + 8 <= frame.count }
             guard !places.isEmpty else { break }
             let place = places[mutator.below(places.count)]
@@ -78,7 +80,7 @@ public struct PeerTarget: FuzzTarget {
         }
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         guard let first = input.first,
             let scene = Scene(rawValue: first % UInt8(Scene.allCases.count))
@@ -98,7 +100,7 @@ public struct PeerTarget: FuzzTarget {
             case 6: driver.handle(.peerConnected(peer))
             default: driver.handle(.peerProcessGone(peer))
             }
-            // At the end of all numbers a member can't count on.
+            // Stop if the term is close to overflow, because the member could not increment it.
             guard driver.status.term < 1 << 62 else { return Behaviour(isAccepted: false, trace) }
             guard driver.failure == nil else { break }
             try watch.take(driver.status)
@@ -110,7 +112,7 @@ public struct PeerTarget: FuzzTarget {
         return Behaviour(isAccepted: driver.faults.isEmpty && driver.failure == nil, trace)
     }
 
-    /// A frame that can be read is written back as it was.
+    /// Checks that a decodable frame survives a round trip.
     static func checkCodec(
         _ frame: [UInt8], from peer: MemberID,
         encode: (PeerMessage) -> [UInt8] = PeerCodec.encode
@@ -118,9 +120,9 @@ public struct PeerTarget: FuzzTarget {
         guard let message = try? PeerCodec.decode(frame, from: peer, to: 1) else { return }
         let written = encode(message)
         guard let again = try? PeerCodec.decode(written, from: peer, to: 1) else {
-            throw PropertyBreach("a frame that was written can be read")
+            throw PropertyBreach("an encoded frame can be decoded")
         }
-        try require(again == message, "a frame that was written reads back the same")
+        try require(again == message, "a frame survives a round trip")
     }
 
     static func checkSent(
@@ -142,7 +144,7 @@ public struct PeerTarget: FuzzTarget {
             case .memberRefused: trace.note("sends memberRefused")
             }
         } catch {
-            throw PropertyBreach("other members can read what is sent", seen: error.reason)
+            throw PropertyBreach("peers can decode every sent frame", seen: error.reason)
         }
     }
 
@@ -151,11 +153,11 @@ public struct PeerTarget: FuzzTarget {
         case .diverged: return "diverged"
         case .outdatedDirectory: return "outdatedDirectory"
         case .unreadableEntry: return "unreadable entry"
-        case .log(let error): throw PropertyBreach("no frame damages the log", seen: "\(error)")
+        case .log(let error): throw PropertyBreach("no frame corrupts the log", seen: "\(error)")
         }
     }
 
-    /// Whatever was accepted from a peer, the member can be started again.
+    /// Checks that the member can restart, whatever it has accepted from a peer.
     static func checkDisk(
         _ disk: MemoryDisk, _ last: MemberStatus
     ) throws(PropertyBreach) {
@@ -174,7 +176,7 @@ public struct PeerTarget: FuzzTarget {
             "term \(driver.status.term) of \(last.term)")
     }
 
-    // MARK: The member
+    // MARK: The member under test
 
     static func member(_ scene: UInt8) throws(PropertyBreach) -> ReplicaDriver {
         try member(Scene(rawValue: scene % UInt8(Scene.allCases.count)) ?? .fresh)
@@ -187,7 +189,7 @@ public struct PeerTarget: FuzzTarget {
         guard
             let recovered = try? RecoveredReplica.open(
                 &disk, identity: LogImage.identity, limits: StoreLimits())
-        else { throw PropertyBreach("a fresh directory can be opened") }
+        else { throw PropertyBreach("a new data directory must open") }
         var driver = ReplicaDriver(recovered, disk: disk, settings: ReplicaDriver.smallSettings)
         driver.handle(.start)
         driver.handle(.peerConnected(2))
@@ -203,7 +205,7 @@ public struct PeerTarget: FuzzTarget {
     }
 }
 
-/// What must never go back while a member runs.
+/// Checks that a running member's term and indexes never decrease.
 struct MemberWatch {
     private(set) var last: MemberStatus
 
@@ -211,19 +213,19 @@ struct MemberWatch {
 
     mutating func take(_ status: MemberStatus) throws(PropertyBreach) {
         try require(status.term >= last.term, "a term never decreases")
-        try require(status.commitIndex >= last.commitIndex, "a commit is never taken back")
-        try require(status.appliedIndex >= last.appliedIndex, "nothing is unapplied")
+        try require(status.commitIndex >= last.commitIndex, "the commit index never decreases")
+        try require(status.appliedIndex >= last.appliedIndex, "the applied index never decreases")
         try require(
             status.appliedIndex <= status.commitIndex && status.commitIndex <= status.lastIndex,
-            "what is applied is committed, what is committed is there",
+            "applied index <= commit index <= last index",
             "\(status.appliedIndex), \(status.commitIndex), \(status.lastIndex)")
         last = status
     }
 }
 
-/// Frames that members really send one another.
+/// Valid frames, recorded from real replicas.
 enum PeerTraffic {
-    /// Each behind a byte that names its sender.
+    /// The recorded frames, each prefixed with a byte that identifies its sender.
     static let recorded: [[UInt8]] = {
         var frames: [[UInt8]] = []
         var leader = member(2)
@@ -253,7 +255,7 @@ enum PeerTraffic {
         return frames
     }()
 
-    /// Messages that seldom come up.
+    /// Messages that the recording rarely contains.
     static let rare: [[UInt8]] = {
         let bodies: [Message.Body] = [
             .timeoutNow, .readIndexRequest(context: 5), .readIndexResponse(context: 5, index: 3),
@@ -291,7 +293,7 @@ enum PeerTraffic {
         guard
             let recovered = try? RecoveredReplica.open(
                 &disk, identity: identity, limits: StoreLimits())
-        else { preconditionFailure("a fresh directory can be opened") }
+        else { preconditionFailure("a new data directory must open") }
         return ReplicaDriver(recovered, disk: disk, settings: ReplicaDriver.smallSettings)
     }
 
@@ -302,7 +304,7 @@ enum PeerTraffic {
         }
     }
 
-    /// Makes member 1 a leader with entries of which some are committed.
+    /// Makes member 1 a leader with some committed entries.
     static func elect(_ driver: inout ReplicaDriver) {
         for _ in 0..<4 where !driver.status.isLeader {
             driver.fireTimer()

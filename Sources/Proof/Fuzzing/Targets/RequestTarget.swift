@@ -2,11 +2,11 @@ import EtcdMessages
 import EtcdWire
 import SwiftProtobuf
 
-/// A hot request type as the fuzzer needs it.
+/// A request type with a hand-written codec.
 public protocol HotRequest: Equatable, Sendable {
-    /// Reads a whole message.
+    /// Decodes a complete message.
     init(decoding bytes: ArraySlice<UInt8>) throws(WireError)
-    /// Bytes that `encode` appends.
+    /// The number of bytes that `encode` appends.
     var encodedSize: Int { get }
     /// Appends the message.
     func encode(into out: inout [UInt8])
@@ -31,15 +31,14 @@ extension HotRequest {
     }
 }
 
-/// The hand-written decoders against the generated ones. The first byte of an input chooses the
-/// type, the rest is the message.
+/// Compares the hand-written decoders with the generated ones. The first byte of an input selects
+/// the type, and the rest is the message.
 public struct RequestTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "requests"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        hand-written request decoders: they accept what SwiftProtobuf accepts, mean the same by it, \
-        and write it back as SwiftProtobuf would
+        hand-written request decoders: they accept, decode and encode like SwiftProtobuf
         """
     private let pairs: [Pair] = [
         Pair(RangeRequest.self, Etcdserverpb_RangeRequest.self),
@@ -56,26 +55,27 @@ public struct RequestTarget: FuzzTarget {
             oneofs: .watch, canonical: Self.sortFilters),
     ]
 
-    /// A target for all hot requests.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] { RequestSeeds.all }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var selector = input.first ?? 0
         if mutator.once(in: 12) { selector = UInt8(mutator.below(pairs.count)) }
         return [selector] + ProtobufTree.mutate(Array(input.dropFirst()), &mutator)
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         guard let selector = input.first else { return Behaviour(isAccepted: false) }
         return try pairs[Int(selector) % pairs.count].check(Array(input.dropFirst()))
     }
 
-    /// Filters are a set to us, and numbers without a meaning mean nothing.
+    /// Normalizes the filters, because the hand-written decoder treats them as a set and ignores
+    /// unknown values.
     private static func sortFilters(_ message: inout Etcdserverpb_WatchRequest) {
         guard case .createRequest(var create)? = message.requestUnion else { return }
         create.filters = [.noput, .nodelete].filter(create.filters.contains)
@@ -83,7 +83,7 @@ public struct RequestTarget: FuzzTarget {
     }
 }
 
-/// Where a message has a oneof of messages, of which the last one given stands.
+/// Identifies the messages that contain a oneof of messages, in which the last field wins.
 enum OneofPlace: Sendable {
     case none
     /// The message is a `WatchRequest`.
@@ -93,7 +93,7 @@ enum OneofPlace: Sendable {
     /// The message is a `RequestOp`.
     case operation
 
-    /// Field numbers of the oneof's members.
+    /// The field numbers of the oneof.
     var members: ClosedRange<UInt64>? {
         switch self {
         case .none, .txn: nil
@@ -102,7 +102,7 @@ enum OneofPlace: Sendable {
         }
     }
 
-    /// What a field of the message holds.
+    /// Returns the kind of message nested in a field.
     func inside(_ number: UInt64) -> OneofPlace {
         switch (self, number) {
         case (.txn, 2), (.txn, 3): .operation
@@ -112,7 +112,7 @@ enum OneofPlace: Sendable {
     }
 }
 
-/// One hot type and its generated twin.
+/// A hand-written request type, paired with its generated type.
 struct Pair: Sendable {
     let check: @Sendable ([UInt8]) throws(PropertyBreach) -> Behaviour
 
@@ -127,7 +127,7 @@ struct Pair: Sendable {
         }
     }
 
-    /// Holds one decoder against the other.
+    /// Checks that both decoders agree on an input.
     static func agree<Hot: HotRequest, Generated: Message & Equatable>(
         _ bytes: [UInt8], oneofs: OneofPlace, canonical: (inout Generated) -> Void,
         decode: (ArraySlice<UInt8>) throws(WireError) -> Hot
@@ -142,29 +142,30 @@ struct Pair: Sendable {
             trace.note(String("\(error)".prefix { $0 != "(" }))
             switch error {
             case .wrongWireType, .group, .nestedTooDeeply, .tooManyElements, .overlongVarint:
-                // On purpose: SwiftProtobuf passes over the first two as unknown fields, has other
-                // bounds than the next two, and drops what a varint has beyond 64 bits.
+                // These differences are intended. SwiftProtobuf skips the first two as unknown
+                // fields, has other limits for the next two, and drops a varint's bits beyond 64.
                 break
             case .truncated, .invalidTag, .outOfOrder:
-                try require(whole == nil, "both decoders refuse the same", "\(error)")
+                try require(whole == nil, "both decoders reject the same input", "\(error)")
             }
             return Behaviour(isAccepted: false, trace)
         }
-        // On purpose: SwiftProtobuf refuses tags of more than five bytes, Go's decoder and ours don't.
+        // This difference is intended: SwiftProtobuf rejects tags longer than five bytes, but Go's
+        // decoder and ours accept them.
         if whole == nil, RawField.hasLongTag(bytes[...]) {
             return Behaviour(isAccepted: true, trace)
         }
-        try require(whole != nil, "both decoders accept the same")
+        try require(whole != nil, "both decoders accept the same input")
         for field in ProtobufTree.parse(bytes[...]) ?? [] {
             trace.note("field \(min(field.number, 65))")
         }
 
         let written = hot.encoded
-        try require(hot.encodedSize == written.count, "encodedSize is what encode appends")
+        try require(hot.encodedSize == written.count, "encodedSize equals the encoded length")
         let again = try? decode(written[...])
-        try require(again == hot, "what was written reads back the same")
-        // A singular message given twice is merged by SwiftProtobuf; with us the last one stands,
-        // as in etcd's own decoder.
+        try require(again == hot, "an encoded value decodes to the same value")
+        // SwiftProtobuf merges a singular message field that occurs twice. Our decoder keeps the
+        // last one, as etcd's does.
         let standing = lastStanding(bytes, oneofs)
         guard var expected = try? decoded(standing, as: Generated.self) else {
             throw PropertyBreach("an accepted message without its overridden fields is accepted")
@@ -172,7 +173,7 @@ struct Pair: Sendable {
         canonical(&expected)
         let meaning = try? decoded(written, as: Generated.self)
         try require(
-            meaning == expected, "both decoders understand the same",
+            meaning == expected, "both decoders produce the same message",
             "\(expected) and \(meaning.map { "\($0)" } ?? "nothing")")
         return Behaviour(isAccepted: true, trace)
     }
@@ -186,7 +187,7 @@ struct Pair: Sendable {
         return try Generated(serializedBytes: bytes, options: options)
     }
 
-    /// The message without members of a oneof that a later one overrides.
+    /// Returns the message without the oneof fields that a later field overrides.
     static func lastStanding(_ bytes: [UInt8], _ place: OneofPlace) -> [UInt8] {
         guard place != .none, let fields = RawField.split(bytes[...]) else { return bytes }
         func isMember(_ field: RawField) -> Bool {

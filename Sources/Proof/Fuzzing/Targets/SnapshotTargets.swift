@@ -5,20 +5,19 @@ import KVCore
 import Replica
 import TestSupport
 
-/// The content of a snapshot: blocks with their hashes.
+/// Fuzzes the decoder of a snapshot's blocks, repairing their hashes.
 public struct SnapshotContentTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "snapshot-content"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        a snapshot's content, hashes put right: an error, or a store that writes itself back to what \
-        reads the same, and that can be read and written
+        snapshot blocks with repaired hashes: an error, or a usable store that survives a round trip
         """
 
-    /// A target for the blocks of a snapshot.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         [0, 3, 6, 9, 11, 13, StoreSeeds.entries.count].map { count in
             var store = StoreSeeds.store(entries: count)
@@ -26,7 +25,7 @@ public struct SnapshotContentTarget: FuzzTarget {
         }
     }
 
-    /// Kind and payload of each block.
+    /// Returns the kind and payload of each block.
     static func blocks(_ bytes: [UInt8]) -> [[UInt8]] {
         var blocks: [[UInt8]] = []
         var rest = bytes[...]
@@ -51,11 +50,11 @@ public struct SnapshotContentTarget: FuzzTarget {
         return bytes
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         guard !mutator.once(in: 8) else { return mutator.damage(input) }
         var blocks = Self.blocks(input)
-        // Most damage is small: what stands in the middle must fit what stands around it.
+        // Prefer small mutations, because the decoder checks each block against the others.
         if !blocks.isEmpty, !mutator.once(in: 4) {
             let index = mutator.below(blocks.count)
             Self.change(&blocks[index], &mutator)
@@ -73,7 +72,7 @@ public struct SnapshotContentTarget: FuzzTarget {
             block = mutator.damage(block)
             return
         }
-        // A number somewhere, small or extreme.
+        // Overwrite a random position with a small or extreme number.
         let width = [1, 4, 8][mutator.below(3)]
         let place = 1 + mutator.below(block.count - width)
         var number: [UInt8] = []
@@ -82,7 +81,7 @@ public struct SnapshotContentTarget: FuzzTarget {
         block.replaceSubrange(place..<(place + width), with: number.prefix(width))
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         var store: Store
@@ -109,7 +108,8 @@ public struct SnapshotContentTarget: FuzzTarget {
         return try decoder.finish()
     }
 
-    /// What is written of a store reads back the same, and so does its snapshot in pieces.
+    /// Checks that the store survives a snapshot round trip, and that `input` decodes to the same
+    /// store in small chunks.
     static func check(_ store: inout Store, _ input: [UInt8]) throws(PropertyBreach) {
         let written = StoreSeeds.content(&store)
         for (bytes, piece) in [(written, Int.max), (input, 7)] {
@@ -117,7 +117,7 @@ public struct SnapshotContentTarget: FuzzTarget {
             do throws(KVCore.SnapshotError) {
                 again = try decode(bytes, piece: piece)
             } catch {
-                throw PropertyBreach("a decoded store comes back", seen: "\(error)")
+                throw PropertyBreach("a decoded store can be decoded again", seen: "\(error)")
             }
             let hashes = (try? store.hashKV(revision: 0), try? again.hashKV(revision: 0))
             let isSame =
@@ -125,11 +125,11 @@ public struct SnapshotContentTarget: FuzzTarget {
                 && again.stateHash == store.stateHash && hashes.0 == hashes.1
             let bytesAgain = StoreSeeds.content(&again)
             try require(
-                isSame && bytesAgain == written, "a decoded store comes back the same")
+                isSame && bytesAgain == written, "a decoded store survives a round trip")
         }
     }
 
-    /// Reads everything, writes, compacts.
+    /// Checks that the store can read all keys, apply a put and compact.
     static func use(_ store: inout Store) throws(PropertyBreach) {
         var all = RangeRequest()
         (all.key, all.rangeEnd) = ([0], [0])
@@ -159,21 +159,21 @@ public struct SnapshotContentTarget: FuzzTarget {
     }
 }
 
-/// A snapshot's file: container and content.
+/// Fuzzes the loading of a snapshot file, including its container format.
 public struct SnapshotFileTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "snapshot-file"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        a snapshot file, checksums put right: pieces of any size mean the same, and what is loaded \
-        stands for the index in its header
+        a snapshot file with repaired checksums: chunking does not affect the result, and the \
+        loaded state matches the index in the header
         """
     private static let clusterID: UInt64 = 7
 
-    /// A target for snapshot files.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         [4, StoreSeeds.entries.count].map { count in
             var store = StoreSeeds.store(entries: count)
@@ -192,13 +192,13 @@ public struct SnapshotFileTarget: FuzzTarget {
         return bytes + writer.end()
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         let reading = Self.read(input, piece: Int.max)
         switch mutator.below(4) {
         case 0: return mutator.damage(input)
         case 1:
-            // New content in a container that is right.
+            // Mutate the content, and keep the container valid.
             guard let base = reading.base, mutator.once(in: 2) else { break }
             let content = reading.frames.flatMap(\.self)
             return Self.file(base, [SnapshotContentTarget().mutate(content, &mutator)])
@@ -217,7 +217,7 @@ public struct SnapshotFileTarget: FuzzTarget {
         return Self.sealed(parts)
     }
 
-    /// The container's parts without their checksums; the last is what follows the end.
+    /// Splits the container into its header, frames and end marker, without their checksums.
     private static func parts(_ bytes: [UInt8]) -> [[UInt8]] {
         guard bytes.count >= 48 else { return [bytes] }
         var parts: [[UInt8]] = []
@@ -261,14 +261,14 @@ public struct SnapshotFileTarget: FuzzTarget {
             }
             try reader.finish()
         } catch {
-            // Offsets depend on what has been taken already.
+            // Drop the offsets, which depend on the chunk size.
             reading.error = "\(error)".filter { !$0.isNumber }
         }
         reading.base = reader.base
         return reading
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         let reading = Self.read(input, piece: Int.max)
@@ -294,15 +294,16 @@ public struct SnapshotFileTarget: FuzzTarget {
         _ reading: Reading, _ pieces: Reading, fileBytes: Int
     ) throws(PropertyBreach) {
         try require(
-            pieces == reading, "pieces of any size mean the same",
+            pieces == reading, "chunking does not affect the result",
             "\(pieces.error ?? "none") and \(reading.error ?? "none")")
         try require(
             reading.frames.reduce(0) { $0 + $1.count } <= 256 * fileBytes + 1_000,
-            "content is bounded by what LZ4 can pack")
+            "the content size is bounded by LZ4's maximum ratio")
     }
 
     static func check(_ reading: Reading, loaded base: LogBase) throws(PropertyBreach) {
         try require(
-            reading.error == nil && base == reading.base, "what is loaded is what was read")
+            reading.error == nil && base == reading.base,
+            "the loaded snapshot matches the file's header")
     }
 }

@@ -1,6 +1,6 @@
-/// All targets that the library reaches.
+/// The fuzz targets that `kvfuzz` can run.
 public enum Targets {
-    /// By name.
+    /// Every target in this module.
     public static let all: [any FuzzTarget] = [
         RequestTarget(), MessageTarget(), HTTP2ServerTarget(), HTTP2ClientTarget(),
         MessageFramingTarget(), HeaderBlockTarget(), LogTarget(), LogDamageTarget(),
@@ -9,7 +9,7 @@ public enum Targets {
         ValueRulesTarget(),
     ]
 
-    /// The target of this name.
+    /// Returns the target with this name, if there is one.
     public static func named(_ name: String) -> (any FuzzTarget)? {
         all.first { $0.name == name }
     }

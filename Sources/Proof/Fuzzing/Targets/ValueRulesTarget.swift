@@ -1,15 +1,16 @@
 import ValueRules
 
-/// What people write into rules and, under them, into values. An input is a rule, a zero byte and a value.
+/// Fuzzes validation rules and the values that they check. An input is a rule, a zero byte and a
+/// value.
 public struct ValueRulesTarget: FuzzTarget {
-    /// See `FuzzTarget`.
+    /// The target's name on the command line.
     public let name = "value-rules"
-    /// See `FuzzTarget`.
+    /// A description of the input and the checked properties.
     public let summary = """
-        rules of values, and values that they check: a fault that names a place within the text, or a \
-        rule that means the same when it is written and read again
+        validation rules and values: an error position within the input, or a rule that survives a \
+        round trip
         """
-    /// See `FuzzTarget`.
+    /// Byte strings that are common in this format.
     public let tokens = [
         "integer ", "number ", "..", "one-of ", "pattern ", "schema ", "{", "}", "[", "]", "\"",
         ",",
@@ -18,10 +19,10 @@ public struct ValueRulesTarget: FuzzTarget {
         "1e9", "-0", "\u{85}", "&a ", "*a", "\0",
     ].map { Array($0.utf8) }
 
-    /// A target for rules and values.
+    /// Creates the target.
     public init() {}
 
-    /// See `FuzzTarget`.
+    /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
         let schema = """
             schema {"type": "object", "required": ["port"], "additionalProperties": false, "properties": \
@@ -45,10 +46,10 @@ public struct ValueRulesTarget: FuzzTarget {
         ].map { Array($0.utf8) + [0] + Array($1.utf8) }
     }
 
-    /// See `FuzzTarget`.
+    /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         let (rule, value) = Self.parts(of: input)
-        // Most damaged rules are none.
+        // Mutate the rule only occasionally, because most mutated rules are invalid.
         if mutator.once(in: 4) { return mutator.damage(rule) + [0] + value }
         let other = mutator.once(in: 4) ? Self.parts(of: mutator.other()).value : value
         return rule + [0] + mutator.damage(other)
@@ -59,11 +60,12 @@ public struct ValueRulesTarget: FuzzTarget {
         return (Array(input[..<end]), Array(input[end...].dropFirst()))
     }
 
-    /// See `FuzzTarget`.
+    /// Runs one input and checks the properties in `summary`.
     public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
         var trace = BehaviourTrace()
         let (text, value) = Self.parts(of: input)
-        // What a reason repeats stands at the one end of it, or at the other.
+        // An error message quotes the input at one end, so the other end identifies the kind of
+        // error.
         let letters = { (reason: String) in reason.filter { $0.isLetter && $0.isASCII } }
         let rule: ValueRule
         do throws(RuleFault) {
@@ -82,20 +84,20 @@ public struct ValueRulesTarget: FuzzTarget {
     }
 
     static func check(_ place: TextPlace, in text: [UInt8]) throws(PropertyBreach) {
-        // YAML knows more ends of lines than LF.
+        // YAML has other line terminators besides LF.
         let lines = String(decoding: text, as: UTF8.self).split(
             omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         try require(
             (1...lines.count).contains(place.line) && (1...text.count + 1).contains(place.column),
-            "a fault is at a place within the text", "\(place)")
+            "an error position is within the input", "\(place)")
     }
 
     static func check(
         _ fault: ValueFault?, by written: ValueRule?, of value: [UInt8]
     ) throws(PropertyBreach) {
-        guard let written else { throw PropertyBreach("a rule that was written is one") }
+        guard let written else { throw PropertyBreach("a formatted rule can be parsed") }
         try require(
-            written.check(value) == fault, "a rule that was written means the same",
+            written.check(value) == fault, "a rule survives a round trip",
             "\(written.text): \(fault.map(\.description) ?? "fits")")
     }
 }

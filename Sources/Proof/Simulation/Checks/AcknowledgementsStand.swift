@@ -1,7 +1,7 @@
 import RaftCore
 
-/// What a member told a leader it holds stays in its log for as long as the term lasts: a leader
-/// never takes an entry back (thesis 3.5, leader append-only).
+/// Checks that a member keeps the entries it has acknowledged until the term ends, because a leader
+/// never removes an entry (thesis 3.5, leader append-only).
 struct AcknowledgementsStand {
     private struct Promise {
         var term: Term
@@ -23,9 +23,9 @@ struct AcknowledgementsStand {
         guard let promise = promises[member.id], promise.term == member.term else { return }
         guard member.lastIndex >= promise.index else {
             throw Violation(
-                "AcknowledgementsStand",
+                "AcknowledgementRetention",
                 """
-                \(member.id) acknowledged \(promise.index) in term \(promise.term), now its log \
+                \(member.id) acknowledged \(promise.index) in term \(promise.term), but its log now \
                 ends at \(member.lastIndex)
                 """)
         }

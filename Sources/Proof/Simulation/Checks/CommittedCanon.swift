@@ -1,26 +1,27 @@
 import RaftCore
 
-/// What is committed never changes, and all members agree on it (thesis 3.5, state machine
-/// safety). The canon holds index, term and hash chain of every committed entry.
+/// Checks that committed entries never change and that all members agree on them (thesis 3.5, state
+/// machine safety). It records the index, term and hash chain of every committed entry.
 struct CommittedCanon {
-    /// Where the log begins.
+    /// The position at which the log starts.
     let start: LogPosition
-    /// Positions behind that.
+    /// The committed positions after `start`.
     private(set) var positions: [LogPosition] = []
     private var checked: [MemberID: (boot: UInt64, commit: LogIndex)] = [:]
 
     init(start: LogPosition = .zero) { self.start = start }
 
-    /// The last committed entry anybody knows of.
+    /// The last entry that any member has committed.
     var last: LogPosition { positions.last ?? start }
 
-    /// The committed entry with an index, nil if there is none yet.
+    /// Returns the committed entry at an index, or nil if there is none yet.
     func position(at index: LogIndex) -> LogPosition? {
         guard index > start.index, index <= last.index else { return nil }
         return positions[Int(index - start.index) - 1]
     }
 
-    /// Returns the entries that are committed as of now and weren't before.
+    /// Checks a member's commit index, and returns the offsets in `positions` of the newly
+    /// committed entries.
     mutating func observe(_ member: borrowing some MemberView & ~Copyable) throws(Violation)
         -> Range<Int>
     {
@@ -36,24 +37,24 @@ struct CommittedCanon {
             for index in last.index + 1...commit {
                 guard let position = member.position(at: index) else {
                     throw Violation(
-                        "CommittedCanon",
-                        "\(id) says \(commit) is committed, but has no entry \(index)")
+                        "CommittedHistory",
+                        "\(id) has commit index \(commit), but no entry \(index)")
                 }
                 positions.append(position)
             }
         }
-        // The chain at the last entry speaks for all before it.
+        // The hash chain at the commit index covers all earlier entries.
         if let mine = member.position(at: commit), let committed = position(at: commit),
             mine != committed
         {
             throw Violation(
-                "CommittedCanon",
+                "CommittedHistory",
                 "\(id) has \(mine.label) committed where others have \(committed.label)")
         }
         return before..<positions.count
     }
 
-    /// What a member's log says is committed when it starts is what was.
+    /// Checks that the entry at a recovered log's commit index is the committed one.
     func observeRecovery(
         of id: MemberID, commitIndex: LogIndex, positions log: [LogPosition]
     ) throws(Violation) {
@@ -61,8 +62,8 @@ struct CommittedCanon {
         let mine = log[Int(commitIndex - log[0].index)]
         guard mine == committed else {
             throw Violation(
-                "CommittedCanon",
-                "\(id) read back that \(mine.label) is committed where others have \(committed.label)"
+                "CommittedHistory",
+                "\(id) recovered \(mine.label) as committed where others have \(committed.label)"
             )
         }
     }

@@ -1,9 +1,9 @@
 import RaftCore
 
-/// The configuration a member goes by is the newest in its log, committed or not (thesis 4.1): two
-/// logs that end alike name the same members.
+/// Checks that a member uses the newest configuration in its log, committed or not (thesis 4.1).
+/// Two logs with the same last entry must have the same configuration.
 struct ConfigurationIsTheLogs {
-    /// By the hash chain at the log's end.
+    /// The configurations seen, keyed by the hash chain of the log's last entry.
     private var known: [UInt64: Configuration] = [:]
     private var seen: [MemberID: (boot: UInt64, chain: UInt64)] = [:]
 
@@ -15,17 +15,21 @@ struct ConfigurationIsTheLogs {
         seen[id] = (boot, last.chain)
         guard member.configurationIndex <= last.index else {
             throw Violation(
-                "ConfigurationIsTheLogs",
-                "\(id) goes by entry \(member.configurationIndex), its log ends at \(last.label)")
+                "ConfigurationConsistency",
+                """
+                \(id) uses configuration \(member.configurationIndex), but its log ends at \
+                \(last.label)
+                """
+            )
         }
         try observe(member.configuration, at: last, of: id)
     }
 
-    /// Notes what a member goes by, or would go by, with a log that ends there.
+    /// Checks the configuration that a member uses, or would use, with a log that ends at `last`.
     mutating func observe(
         _ configuration: Configuration, at last: LogPosition, of id: MemberID
     ) throws(Violation) {
-        // Who has just joined only knows where to find the others.
+        // A member that has just joined uses its configuration only to find its peers.
         guard last != .joining else { return }
         guard let other = known[last.chain] else {
             known[last.chain] = configuration
@@ -33,10 +37,10 @@ struct ConfigurationIsTheLogs {
         }
         guard other == configuration else {
             throw Violation(
-                "ConfigurationIsTheLogs",
+                "ConfigurationConsistency",
                 """
-                with a log that ends at \(last.label) \(id) goes by \(configuration.voters) and \
-                learners \(configuration.learners), another member by \(other.voters) and \
+                with a log that ends at \(last.label), \(id) has voters \(configuration.voters) and \
+                learners \(configuration.learners), but another member has \(other.voters) and \
                 \(other.learners)
                 """)
         }

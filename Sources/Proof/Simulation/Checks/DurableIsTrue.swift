@@ -1,6 +1,7 @@
 import RaftCore
 
-/// What a member takes for durable is on its platters: a leader counts it towards a commit.
+/// Checks that a member's log is on disk up to its durable index, because a leader counts that
+/// index towards a commit.
 struct DurableIsTrue {
     private var seen: [MemberID: (boot: UInt64, index: LogIndex)] = [:]
 
@@ -15,18 +16,18 @@ struct DurableIsTrue {
         seen[id] = (boot, durable)
         guard durable <= member.lastIndex else {
             throw Violation(
-                "DurableIsTrue",
-                "\(id) takes \(durable) for durable, its log ends at \(member.lastIndex)")
+                "DurableIndexAccuracy",
+                "\(id) has durable index \(durable), but its log ends at \(member.lastIndex)")
         }
-        // What a snapshot replaced is nobody's claim.
+        // Skip entries that a snapshot has replaced.
         guard let mine = member.position(at: durable), let log = platters(id),
             log.base.index < durable, member.position(at: durable - 1) != nil
         else { return }
         guard log.position(at: durable) == mine else {
             throw Violation(
-                "DurableIsTrue",
+                "DurableIndexAccuracy",
                 """
-                \(id) takes \(mine.label) for durable, its platters hold \
+                \(id) considers \(mine.label) durable, but its disk has \
                 \(log.position(at: durable)?.label ?? "nothing") there
                 """)
         }

@@ -1,6 +1,7 @@
 import RaftCore
 
-/// At most one member leads in a term, and nobody follows anybody else in it (thesis 3.4).
+/// Checks that a term has at most one leader, and that no member follows any other member in that
+/// term (thesis 3.4).
 struct ElectionSafety {
     private var leaders: [Term: MemberID] = [:]
 
@@ -12,7 +13,7 @@ struct ElectionSafety {
             guard leaders[term] == leader else {
                 throw Violation(
                     "ElectionSafety",
-                    "\(id) takes \(leader) for the leader of term \(term), which it isn't")
+                    "\(id) follows \(leader), which is not the leader of term \(term)")
             }
             return
         }

@@ -1,6 +1,6 @@
 import RaftCore
 
-/// A leader holds everything committed before its term began (thesis 3.6.3).
+/// Checks that a leader has every entry that was committed before its term (thesis 3.6.3).
 struct LeaderCompleteness {
     private var leaders: [MemberID: Term] = [:]
 

@@ -1,7 +1,7 @@
 import RaftCore
 
-/// A member leads only when a quorum of the voters it goes by gave it their votes in its term
-/// (thesis 3.4). Votes are counted as they are sent.
+/// Checks that each leader was elected in its term by a quorum of its configuration (thesis 3.4). A
+/// vote is counted when it is sent.
 struct LeadersAreElected {
     private struct Candidacy: Hashable {
         var term: Term
@@ -25,9 +25,9 @@ struct LeadersAreElected {
         let voters = member.configuration.voters
         guard 2 * voters.count(where: { $0 == id || given.contains($0) }) > voters.count else {
             throw Violation(
-                "LeadersAreElected",
+                "ElectionQuorum",
                 """
-                \(id) leads in term \(term) with votes of \(given.sorted()) out of \
+                \(id) leads in term \(term) with the votes of \(given.sorted()) out of \
                 \(voters)
                 """)
         }

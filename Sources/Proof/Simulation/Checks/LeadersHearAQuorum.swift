@@ -1,30 +1,30 @@
 import RaftCore
 
-/// A leader that a majority of the voters hasn't answered for an election timeout steps down
-/// (thesis 6.2), whoever else answers it.
+/// Checks that a leader steps down if no majority of voters has responded for an election timeout
+/// (thesis 6.2). Responses from other members are ignored.
 struct LeadersHearAQuorum {
     private struct Reign {
         var boot: UInt64
         var term: Term
-        /// Whose answers count, and since when.
+        /// The current voters. `since` is the time of their last change.
         var voters: [MemberID] = []
         var since: Microseconds = 0
-        /// When each member last answered.
+        /// The time of each member's last response.
         var heard: [MemberID: Microseconds] = [:]
     }
     private var reigns: [MemberID: Reign] = [:]
     private let patience: Microseconds
 
-    /// - Parameter patience: an election timeout on the slowest clock.
+    /// - Parameter patience: An election timeout on the slowest clock.
     init(patience: Microseconds) { self.patience = patience }
 
-    /// An answer that was sent in a term reached a member.
+    /// Records that a leader received a response that was sent in `term`.
     mutating func answered(_ leader: MemberID, by peer: MemberID, term: Term, now: Microseconds) {
         guard reigns[leader]?.term == term else { return }
         reigns[leader]!.heard[peer] = now
     }
 
-    /// A member looked at its clock, and has drawn its conclusions.
+    /// Checks a member after it has handled its timer.
     mutating func observeTimer(
         of member: borrowing some MemberView & ~Copyable, now: Microseconds
     ) throws(Violation) {
@@ -40,13 +40,13 @@ struct LeadersHearAQuorum {
         let voters = member.configuration.voters
         if reign.voters != voters { (reign.voters, reign.since) = (voters, now) }
         reigns[id] = reign
-        // Without voters it has nothing to lead.
+        // A configuration without voters has no quorum to check.
         guard !voters.isEmpty, now > reign.since + patience else { return }
         let hearing = voters.count { $0 == id || reign.heard[$0, default: 0] + patience >= now }
         guard 2 * hearing > voters.count else {
             throw Violation(
-                "LeadersHearAQuorum",
-                "\(id) still leads in term \(member.term), and no majority has answered it for long"
+                "LeaderStepDown",
+                "\(id) still leads in term \(member.term), but no majority has responded in time"
             )
         }
     }

@@ -1,13 +1,14 @@
 import RaftCore
 
-/// Two logs that hold an entry of the same index and term are equal up to it (thesis 3.5).
+/// Checks that two logs with an entry of the same index and term are equal up to that entry (thesis
+/// 3.5).
 struct LogMatching {
-    /// Term and chain of all entries ever seen, by index.
+    /// The term and hash chain of every entry seen, by index.
     private var known: [[(term: Term, chain: UInt64)]] = []
     private var lastSeen: [MemberID: LogPosition] = [:]
     private let start: LogIndex
 
-    /// A check of logs that begin behind an index.
+    /// Creates a check for logs that start after index `start`.
     init(start: LogIndex = 0) { self.start = start }
 
     mutating func observe(_ member: borrowing some MemberView & ~Copyable) throws(Violation) {

@@ -1,7 +1,7 @@
 import RaftCore
 
-/// What a leader counts towards a commit is on the peer's platters, and it never counts less than it
-/// did before in its term (thesis 3.5: match indexes only grow).
+/// Checks that each peer's log is on disk up to the leader's match index for it, and that a match
+/// index never decreases within a term (thesis 3.5).
 struct MatchIsTrue {
     private struct Pair: Hashable {
         var leader: MemberID
@@ -22,23 +22,27 @@ struct MatchIsTrue {
             if let before, before.term == term {
                 guard match >= before.match else {
                     throw Violation(
-                        "MatchIsTrue",
-                        "\(leader) counted \(before.match) for \(peer), now \(match)")
+                        "MatchIndexAccuracy",
+                        """
+                        \(leader) lowered the match index of \(peer) from \(before.match) to \
+                        \(match)
+                        """
+                    )
                 }
                 if match == before.match { continue }
             }
             counted[pair] = (term, match)
-            // An answer that was long under way speaks of a log that a newer leader may have cut.
+            // A delayed response may describe a log that a newer leader has since truncated.
             guard match > 0, let log = platters(peer), log.base.index < match,
                 log.vote.term <= term
             else { continue }
             let mine = member.position(at: match)
             guard mine == nil || log.position(at: match) == mine else {
                 throw Violation(
-                    "MatchIsTrue",
+                    "MatchIndexAccuracy",
                     """
-                    \(leader) counts \(mine?.label ?? "\(match)") for \(peer), whose platters \
-                    end with \(log.last.label)
+                    \(leader) has match index \(mine?.label ?? "\(match)") for \(peer), whose \
+                    durable log ends at \(log.last.label)
                     """)
             }
         }

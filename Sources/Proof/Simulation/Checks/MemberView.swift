@@ -1,8 +1,8 @@
 import RaftCore
 import Replica
 
-/// What the checks look at after each event of a member. `Replica` in the world, and a stand-in in
-/// the tests in which each check must fail.
+/// The member state that the checks inspect after each event. `Replica` implements it in a
+/// simulation run, and a stub implements it in the tests of the checks.
 protocol MemberView: ~Copyable {
     var id: MemberID { get }
     var boot: UInt64 { get }
@@ -10,22 +10,22 @@ protocol MemberView: ~Copyable {
     var vote: MemberID? { get }
     var role: Raft.Role { get }
     var isLeader: Bool { get }
-    /// The leader of its term, as far as it knows.
+    /// The leader of the member's term, if the member knows it.
     var leader: MemberID? { get }
-    /// The configuration it goes by.
+    /// The member's current configuration.
     var configuration: Configuration { get }
-    /// Index of the entry that brought it.
+    /// The index of the current configuration's entry.
     var configurationIndex: LogIndex { get }
     var commitIndex: LogIndex { get }
     var appliedIndex: LogIndex { get }
     var lastIndex: LogIndex { get }
-    /// Up to where it takes its log for durable.
+    /// The last index that the member considers durable.
     var durableIndex: LogIndex { get }
     var stateHash: UInt64 { get }
     var revision: Int64 { get }
-    /// What it counts towards the quota.
+    /// The bytes counted towards the quota.
     var logicalBytes: UInt64 { get }
-    /// What a leader believes of its peers' logs.
+    /// A leader's match index for each peer.
     var peerMatches: [(member: MemberID, match: LogIndex)] { get }
     func position(at index: LogIndex) -> LogPosition?
     func configurations(behind index: LogIndex) -> Int

@@ -1,7 +1,7 @@
 import RaftCore
 
-/// In a running process term, vote in a term, commit index and applied index only grow, and nothing
-/// is applied that isn't committed.
+/// Checks that a running process never lowers its term, commit index or applied index, never
+/// changes its vote within a term, and applies only committed entries.
 struct Monotonicity {
     private struct Seen {
         var boot: UInt64
@@ -20,14 +20,15 @@ struct Monotonicity {
             applied: member.appliedIndex)
         guard now.applied <= now.commit else {
             throw Violation(
-                "Monotonicity", "\(id) applied \(now.applied), committed is \(now.commit)")
+                "Monotonicity",
+                "\(id) applied \(now.applied), but its commit index is \(now.commit)")
         }
         if let before = seen[id], before.boot == boot {
             guard now.term >= before.term, now.commit >= before.commit,
                 now.applied >= before.applied,
                 now.term > before.term || before.vote == nil || now.vote == before.vote
             else {
-                throw Violation("Monotonicity", "\(id) went from \(before) to \(now)")
+                throw Violation("Monotonicity", "\(id) regressed from \(before) to \(now)")
             }
         }
         seen[id] = now

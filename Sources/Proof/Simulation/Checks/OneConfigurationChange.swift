@@ -1,6 +1,6 @@
 import RaftCore
 
-/// A leader's log holds at most one configuration that isn't committed (thesis 4.1).
+/// Checks that a leader's log has at most one uncommitted configuration (thesis 4.1).
 struct OneConfigurationChange {
     func observe(
         _ member: borrowing some MemberView & ~Copyable, canon: borrowing CommittedCanon

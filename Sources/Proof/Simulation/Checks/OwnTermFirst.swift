@@ -1,7 +1,8 @@
 import RaftCore
 
-/// A leader commits by counting only what is of its own term (thesis 3.6.2), and changes the
-/// membership only after it has committed something of it (the erratum of 2015 to thesis 4.1).
+/// Checks that a leader commits by counting replicas only for entries of its own term (thesis
+/// 3.6.2), and changes the membership only after committing such an entry (the 2015 erratum to
+/// thesis 4.1).
 struct OwnTermFirst {
     private struct Leadership: Equatable {
         var boot: UInt64
@@ -25,15 +26,18 @@ struct OwnTermFirst {
         let committed = member.position(at: now.commit)?.term ?? 0
         guard now.commit == before.commit || committed == now.term else {
             throw Violation(
-                "OwnTermFirst",
-                "\(id) leads in term \(now.term) and commits \(now.commit)@\(committed) by counting"
+                "CurrentTermCommit",
+                """
+                \(id) leads in term \(now.term), but commits \(now.commit)@\(committed) by \
+                counting replicas
+                """
             )
         }
         guard now.configuration == before.configuration || committed == now.term else {
             throw Violation(
-                "OwnTermFirst",
+                "CurrentTermCommit",
                 """
-                \(id) changes the membership in term \(now.term), of which nothing is committed
+                \(id) changes the membership before committing an entry of its term \(now.term)
                 """)
         }
     }

@@ -2,13 +2,13 @@ import DurableLog
 import RaftCore
 import Replica
 
-/// An account of what is on a member's platters, kept by watching its disk and not its log.
+/// A model of a member's durable log, built by observing its disk writes rather than its own state.
 ///
-/// Two promises rest on it: an entry is committed only when a quorum's platters hold it, and what
-/// was synced survives a crash. At most one batch is under way at a time, so after a crash a member
-/// must come back with the account as it was, or with that batch on top.
+/// Two checks use it: an entry commits only when it is durable on a quorum, and synced data
+/// survives a crash. At most one batch is in flight, so after a crash a member must recover the
+/// synced log, with or without that batch.
 struct PlatterAccount {
-    /// A log as its records build it.
+    /// The log that results from applying a sequence of records.
     struct Log: Equatable {
         var vote = RecordedVote(term: 0, vote: 0)
         var base = LogPosition.zero
@@ -45,21 +45,21 @@ struct PlatterAccount {
         }
     }
 
-    /// What survives whatever happens.
+    /// The log that survives any crash.
     private(set) var synced: Log
-    /// Batches that were written and not synced. More than one after a failed sync only.
+    /// The written but unsynced batches. There is more than one only after a failed sync.
     private var written: [[LogRecord]] = []
-    /// What the system shows: with everything that was written.
+    /// The log as the page cache has it, including unsynced batches.
     private var shown: Log
 
-    /// The account of a directory that was just made.
+    /// Creates the model of a newly initialized directory.
     init(start: LogPosition = .zero) {
         synced = Log(vote: RecordedVote(term: start.term, vote: 0), base: start)
         shown = synced
     }
 
-    /// Notes a batch that was written. Should the power fail when it is on the platters and nothing
-    /// behind it is, the member goes on from this log: it must be one.
+    /// Records a written batch, and checks that the log is valid if it ends there. A member
+    /// recovers that log if power fails before the next batch is durable.
     mutating func wrote(
         _ batch: LogInspection.Batch, by member: MemberID, canon: CommittedCanon
     ) throws(Violation) {
@@ -67,39 +67,39 @@ struct PlatterAccount {
         for record in batch.records {
             if case .entry(let entry) = record, entry.index != shown.last.index + 1 {
                 throw Violation(
-                    "EveryPrefixIsALog",
-                    "\(member) writes entry \(entry.index) behind \(shown.last.label)")
+                    "LogPrefixValidity",
+                    "\(member) writes entry \(entry.index) after \(shown.last.label)")
             }
             shown.apply(record)
         }
         let last = shown.last
         guard last.term <= shown.vote.term else {
             throw Violation(
-                "EveryPrefixIsALog",
+                "LogPrefixValidity",
                 "\(member) writes \(last.label) while term \(shown.vote.term) is recorded")
         }
         let commit = min(batch.commitIndex, last.index)
         guard commit > shown.base.index, let committed = canon.position(at: commit) else { return }
         guard shown.position(at: commit) == committed else {
             throw Violation(
-                "EveryPrefixIsALog",
+                "LogPrefixValidity",
                 """
-                \(member) records \(batch.commitIndex) as committed while its log ends at \
-                \(last.label); committed is \(committed.label)
+                \(member) records commit index \(batch.commitIndex) while its log ends at \
+                \(last.label), but the committed entry is \(committed.label)
                 """)
         }
     }
 
-    /// Notes that everything written so far is on the platters.
+    /// Records that all written batches are durable.
     mutating func syncedAll() {
         for record in written.joined() { synced.apply(record) }
         written.removeAll(keepingCapacity: true)
     }
 
-    /// Compares with what a member read back, and goes on from there.
+    /// Checks the log that a member has recovered, and continues from it.
     ///
-    /// - Parameter afterPowerLoss: what was read back is on the platters; otherwise it may still be
-    ///   in the system's memory alone.
+    /// - Parameter afterPowerLoss: If true, the recovered log is durable. Otherwise, part of it may
+    ///   be only in the page cache.
     mutating func recovered(
         _ log: Log, member: MemberID, afterPowerLoss: Bool
     ) throws(Violation) {
@@ -111,10 +111,10 @@ struct PlatterAccount {
         }
         guard isExplained else {
             throw Violation(
-                "WhatWasSyncedSurvives",
+                "SyncedDataDurability",
                 """
-                \(member) had \(synced.summary) on its platters and recovered \(log.summary); \
-                \(written.count) batches were under way
+                \(member) had synced \(synced.summary), but recovered \(log.summary); \
+                \(written.count) batches were in flight
                 """)
         }
         shown = log
@@ -126,17 +126,17 @@ struct PlatterAccount {
 }
 
 extension PlatterAccount.Log {
-    /// The base may lag: records of a compaction may be repeated, or cut off, without a loss.
+    /// Ignores the base, because compaction records can be repeated or lost without losing data.
     func agrees(with other: Self) -> Bool {
         vote == other.vote && last == other.last
     }
 
-    var summary: String { "\(last.label) on \(base.label) with term \(vote.term)" }
+    var summary: String { "\(last.label) with base \(base.label) and term \(vote.term)" }
 }
 
-/// At the moment of commit a quorum of voters has the entry on its platters (thesis 3.5).
+/// Checks that an entry is durable on a quorum of voters when it commits (thesis 3.5).
 struct QuorumDurability {
-    /// - Parameter configurations: those by which it may have been committed.
+    /// - Parameter configurations: The configurations under which the entry may have committed.
     func observe(
         committed position: LogPosition, by configurations: [Configuration],
         platters: (MemberID) -> PlatterAccount.Log?
@@ -144,7 +144,7 @@ struct QuorumDurability {
         func holders(_ configuration: Configuration) -> [MemberID] {
             configuration.voters.filter { voter in
                 guard let log = platters(voter) else { return false }
-                // What a snapshot replaced is held as well.
+                // An entry that a snapshot has replaced is durable too.
                 return log.base.index > position.index
                     || log.position(at: position.index) == position
             }

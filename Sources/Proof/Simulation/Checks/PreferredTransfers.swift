@@ -1,9 +1,10 @@
 import RaftCore
 
-/// A leader transfers by priority only upwards, not right after its election, not to a member
-/// whose disk has long been full, and not soon after a transfer to the same member has failed.
+/// Checks transfers by priority. A leader must transfer only to a higher priority, not right after
+/// its election, not to a member whose disk has long been full, and not soon after a failed
+/// transfer to the same member.
 ///
-/// The bounds leave room for clocks that run a fifth too fast or too slow.
+/// The time limits allow for clocks that run 20% fast or slow.
 struct PreferredTransfers {
     private struct Attempt {
         let target: MemberID
@@ -11,7 +12,7 @@ struct PreferredTransfers {
     }
 
     private let electionTimeout: Microseconds
-    /// False where clocks jump.
+    /// False in runs with clock jumps.
     private let checksTimes: Bool
     private var leadingSince: [MemberID: Microseconds] = [:]
     private var fullSince: [MemberID: Microseconds] = [:]
@@ -43,7 +44,7 @@ struct PreferredTransfers {
         func violation(_ fault: String) -> Violation {
             Violation("PreferredTransfers", "n\(leader) transfers to n\(target) \(fault)")
         }
-        guard isUpwards else { throw violation("without a higher priority there") }
+        guard isUpwards else { throw violation("although its priority is not higher") }
         let previous: Attempt? = attempts.updateValue(
             Attempt(target: target, time: now), forKey: leader)
         guard checksTimes else { return }
@@ -51,7 +52,7 @@ struct PreferredTransfers {
             throw violation("right after its election")
         }
         if let full = fullSince[target], now > full + 6 * electionTimeout {
-            throw violation("although that disk is full")
+            throw violation("although its disk is full")
         }
         if let previous, previous.target == target, now < previous.time + 4 * electionTimeout {
             throw violation("right after a failed attempt")

@@ -1,7 +1,8 @@
 import Replica
 
-/// A restore on several members abandons no write and no member, and ends with at most one cluster
-/// that serves. A member that has reached the source cluster serves only with a majority.
+/// Checks that a restore on several members abandons no write and no member, and ends with at most
+/// one serving cluster. A member that has reached the source cluster may serve only with a
+/// majority.
 struct RestoreSafety {
     /// A member's state after all faults have ended.
     struct Outcome {
@@ -9,7 +10,8 @@ struct RestoreSafety {
         var gate = RestoreGate()
         var isVoter = true
         var source: [UInt8] = []
-        /// A founder that has compacted its log must assume that it held client writes.
+        /// A restored member that has compacted its log must assume that the log held client
+        /// writes.
         var assumesWrites: Bool = false
     }
 
@@ -21,13 +23,14 @@ struct RestoreSafety {
     /// Set when the members have had time to find each other.
     var isFinalPhase = false
     private var written: Set<UInt64> = []
-    /// The machines that have joined each cluster after its founder.
+    /// The machines that have joined each cluster, excluding the restored member that created it.
     private var joiners: [UInt64: Set<Int>] = [:]
-    /// The same, and those whose join took effect although their power failed before it returned.
+    /// Like `joiners`, but including machines whose join took effect although they lost power
+    /// before it returned.
     private var followers: [UInt64: Set<Int>] = [:]
     /// The cluster that each machine was in when it last reached the source cluster.
     private var warned: [Int: UInt64] = [:]
-    /// Writes that a machine received after that.
+    /// The writes that a machine received after it had reached the source cluster.
     private var writesBesideSource: Set<RequestID> = []
     private(set) var yieldedClusters: Set<UInt64> = []
     private var serving: Set<Int> = []
@@ -54,7 +57,7 @@ struct RestoreSafety {
         try require(
             !writesBesideSource.contains(write)
                 || 2 * (followers[cluster, default: []].count + 1) > count,
-            "a minority acknowledged a write beside the source cluster")
+            "a minority acknowledged a write while the source cluster was running")
     }
 
     mutating func follows(_ cluster: UInt64, at position: Int) {
@@ -74,7 +77,7 @@ struct RestoreSafety {
         try require(joiners[cluster] == nil, "a cluster yielded after a member joined it")
     }
 
-    /// - Parameter outcomes: by position; nil for a member that is still waiting to join.
+    /// - Parameter outcomes: The outcome of each machine, or nil if it is still waiting to join.
     func finish(_ outcomes: [Outcome?]) throws(Violation) {
         let clusters = outcomes.compactMap { $0?.clusterID }
         let isSplit = Set(clusters).count > 1
@@ -91,13 +94,13 @@ struct RestoreSafety {
                 "\(name) \(hasMajority ? "does not serve with" : "serves without") a majority")
             try require(
                 outcome.gate.isConflict == (isSplit || !sourceMembers.isEmpty),
-                "\(name) is wrong about a conflict")
+                "\(name) has the wrong conflict status")
             try require(outcome.isVoter, "\(name) never became a voter")
             try require(
                 sources[position] ?? outcome.source == outcome.source,
-                "\(name) gave its source up for another")
+                "\(name) abandoned its source for another one")
         }
-        // Without writes, only two sides that both have other members cannot be merged.
+        // Without writes, two clusters fail to merge only if members have joined both.
         let isAssumed: Bool = outcomes.contains {
             $0?.assumesWrites == true && !written.contains($0?.clusterID ?? 0)
         }

@@ -1,10 +1,11 @@
 import KVCore
 
-/// Every replicated field survives a snapshot. Fields are found by reflection, so a new one that the
-/// encoder forgets is noticed without a change here.
+/// Checks that every replicated field survives a snapshot. Fields are found by reflection, so a new
+/// field that the encoder omits is detected without a change here.
 enum SnapshotRoundTrip {
     static func check(_ view: StoreView) throws(Violation) {
-        // Snapshots of the first version hold neither the quota nor what it refused.
+        // Snapshots of cluster version 1 contain neither the quota nor the size of the rejected
+        // write.
         guard view.clusterVersion > ClusterRules.firstVersion else { return }
         var encoder = SnapshotEncoder(view)
         var decoder = SnapshotDecoder()
@@ -21,7 +22,7 @@ enum SnapshotRoundTrip {
 
     static func compare(_ view: StoreView, _ copy: StoreView) throws(Violation) {
         let differing = Set(fields(of: view)).symmetricDifference(fields(of: copy))
-            // Unused before this version, and reset when it is reached.
+            // This field is unused before this cluster version, and is reset on the upgrade.
             .filter {
                 view.clusterVersion >= ClusterRules.versionWithMemory
                     || !$0.hasPrefix(".memory.deletions")
@@ -34,7 +35,7 @@ enum SnapshotRoundTrip {
         }
     }
 
-    /// The shape of a tree depends on the order of its changes, and a lifetime is local.
+    /// The shape of a tree depends on the order of its changes, and `lifetime` is not replicated.
     private static let skipped = ["tree", "lifetime"]
 
     /// One "path = value" for each leaf.

@@ -1,11 +1,12 @@
 import RaftCore
 
-/// Members that applied the same entries have the same state, also across snapshots and restarts.
+/// Checks that members with the same applied index have the same state, also across snapshots and
+/// restarts.
 struct StateAgreement {
     private struct State {
         var hash: UInt64
         var revision: Int64
-        /// What counts towards the quota.
+        /// The bytes counted towards the quota.
         var bytes: UInt64
         var member: MemberID
     }

@@ -1,11 +1,11 @@
 import RaftCore
 
-/// A term begins with a candidate: asking for pre-votes raises nobody's term (thesis 9.6).
+/// Checks that only candidates start terms: a pre-vote raises no member's term (thesis 9.6).
 struct TermsAreCampaignedFor {
     private var begun: Set<Term>
     private var lastSeen: [MemberID: Term] = [:]
 
-    /// - Parameter start: the term that the log begins with.
+    /// - Parameter start: The term at the start of the log.
     init(start: Term = 0) { begun = [0, start] }
 
     mutating func observe(
@@ -20,7 +20,7 @@ struct TermsAreCampaignedFor {
         case .follower, .preCandidate:
             guard begun.contains(term) else {
                 throw Violation(
-                    "TermsAreCampaignedFor", "\(id) is in term \(term), which nobody campaigned for"
+                    "TermOrigin", "\(id) is in term \(term), which no candidate started"
                 )
             }
         }

@@ -1,8 +1,8 @@
 import KVCore
 import RaftCore
 
-/// The time of a committed entry isn't before that of the one before, unless a clock that was far ahead
-/// had made that; and none was made by a clock that nobody has.
+/// Checks that the timestamps of committed entries never decrease, except after a timestamp from a
+/// clock that was more than 10 seconds ahead.
 struct TimesGoOn {
     private var last: UInt64 = 0
 
@@ -10,7 +10,8 @@ struct TimesGoOn {
         guard envelope.time > 0 else { return }
         guard envelope.time >= last || last > envelope.time + 10_000 else {
             throw Violation(
-                "TimesGoOn", "entry \(position.label) has time \(envelope.time) behind \(last)")
+                "TimestampMonotonicity",
+                "entry \(position.label) has timestamp \(envelope.time), earlier than \(last)")
         }
         last = envelope.time
     }

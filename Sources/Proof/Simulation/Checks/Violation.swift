@@ -1,10 +1,10 @@
 import RaftCore
 
-/// A promise that was broken.
+/// A violated invariant.
 public struct Violation: Error, Sendable, CustomStringConvertible {
-    /// The check that noticed, by the name of its type.
+    /// The name of the check that detected the violation.
     public var check: String
-    /// What it saw.
+    /// The observed behaviour.
     public var detail: String
 
     init(_ check: String, _ detail: String) {
@@ -12,11 +12,11 @@ public struct Violation: Error, Sendable, CustomStringConvertible {
         self.detail = detail
     }
 
-    /// The check and what it saw.
+    /// The name of the check, followed by the observed behaviour.
     public var description: String { "\(check): \(detail)" }
 }
 
 extension LogPosition {
-    /// Index and term, as traces and violations show them.
+    /// The position as `index@term`, for traces and violations.
     var label: String { "\(index)@\(term)" }
 }

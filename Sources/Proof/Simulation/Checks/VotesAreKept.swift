@@ -1,9 +1,10 @@
 import RaftCore
 
-/// A member votes for one candidate in a term, whatever happens to it in between (thesis 3.4), and
-/// never promises anything in a term older than one it promised something in.
+/// Checks that a member votes for at most one candidate per term, even across crashes (thesis 3.4),
+/// and that the term of its promises never decreases.
 ///
-/// Promises are votes granted, votes asked for, and answers to a leader: what others act upon.
+/// A promise is a message that other members act on: a vote, a vote request, an append, a
+/// heartbeat, or a response to one.
 struct VotesAreKept {
     private struct Promise {
         var term: Term
@@ -25,22 +26,26 @@ struct VotesAreKept {
         let promised = promises[member] ?? Promise(term: 0)
         guard message.term >= promised.term else {
             throw Violation(
-                "VotesAreKept",
-                "\(member) speaks in term \(message.term) after it did in \(promised.term)")
+                "VoteDurability",
+                """
+                \(member) sends a message in term \(message.term) after one in term \
+                \(promised.term)
+                """
+            )
         }
         if message.term > promised.term {
             promises[member] = Promise(term: message.term, candidate: candidate)
         } else if let candidate {
             if let earlier = promised.candidate, earlier != candidate {
                 throw Violation(
-                    "VotesAreKept",
+                    "VoteDurability",
                     "\(member) voted for \(earlier) and \(candidate) in term \(message.term)")
             }
             promises[member]!.candidate = candidate
         }
     }
 
-    /// What a member read back from its disk covers what it promised.
+    /// Checks that a member's recovered term and vote cover its promises.
     func observeRecovery(of member: MemberID, term: Term, vote: MemberID?) throws(Violation) {
         guard let promised = promises[member] else { return }
         let isKept =
@@ -50,7 +55,7 @@ struct VotesAreKept {
         guard isKept else {
             let candidate = promised.candidate.map { " for \($0)" } ?? ""
             throw Violation(
-                "VotesAreKept",
+                "VoteDurability",
                 """
                 \(member) promised in term \(promised.term)\(candidate), but recovered term \
                 \(term) and vote \(vote ?? 0)

@@ -7,13 +7,13 @@ import RaftCore
 import Replica
 import SwiftProtobuf
 
-/// Names a call over the whole run. It travels in the request as a field nobody knows, so that the
-/// oracle recognises the call in the log.
+/// Identifies a request for the whole run. It is sent as an unknown protobuf field, so that the
+/// oracle can recognize the request in the log.
 typealias CallID = UInt64
 
-/// A client's call.
+/// A request of a simulated client.
 struct Call {
-    /// What is asked for.
+    /// The requested operation.
     enum Request {
         case put(Etcdserverpb_PutRequest)
         case deleteRange(Etcdserverpb_DeleteRangeRequest)
@@ -26,13 +26,13 @@ struct Call {
         case timeToLive(lease: Int64)
         case leases
         case members
-        /// Of the map as it was at a revision; 0 for now.
+        /// A `HashKV` request at a revision, or at the current revision if that is 0.
         case hash(revision: Int64)
-        /// A change of users and roles.
+        /// A change to users or roles.
         case users(AuthChange)
-        /// A transaction that is taken back when a lease ends.
+        /// A confirmed commit, which is reverted when its lease ends.
         case provisional(lease: Int64, Etcdserverpb_TxnRequest)
-        /// What happens when a lease ends; nil for nothing.
+        /// Sets a lease's last will. A nil transaction clears it and confirms the lease's changes.
         case will(lease: Int64, Etcdserverpb_TxnRequest?)
     }
 
@@ -40,30 +40,30 @@ struct Call {
     var session: Int
     var request: Request
     var invokedAt: Microseconds
-    /// The member that was called, and which of its lives.
+    /// The member that received the request. `boot` identifies its process.
     var member: Int
     var boot: UInt64
-    /// The highest revision any client had seen when the call was made.
+    /// The highest revision that any client had seen when the request was sent.
     var floor: Int64
-    /// The revision whose compaction had been acknowledged by then.
+    /// The highest acknowledged compaction when the request was sent.
     var compactionFloor: Int64
-    /// How long the client says it waits; nil if it says nothing.
+    /// The client's timeout, or nil if it sets none.
     var timeoutMicroseconds: Microseconds?
-    /// Who calls; nil for nobody.
+    /// The authenticated user, or nil for an anonymous client.
     var principal: Principal?
-    /// Whether a person asks, so that what changes is kept.
+    /// Whether the request is a manual change, which the change history records.
     var isPersonal = false
-    /// Which state of users and roles any client knew to be in force when the call was made.
+    /// The newest auth state that any client knew to be in effect when the request was sent.
     var usersFloor = 0
-    /// How often last wills had changed by then.
+    /// The number of changes to last wills when the request was sent.
     var willsFloor = 0
-    /// The cluster version by then.
+    /// The cluster version when the request was sent.
     var versionFloor = ClusterRules.newestVersion
 
-    /// The field of a request in which the call's id travels.
+    /// The protobuf field number that carries the request's ID.
     static let idField: UInt32 = 1_000
 
-    /// Whether the call asks for an entry in the log.
+    /// Whether the request creates a log entry.
     var isWrite: Bool {
         switch request {
         case .put, .deleteRange, .compact, .grant, .revoke, .users, .provisional, .will: true
@@ -72,7 +72,7 @@ struct Call {
         }
     }
 
-    /// The puts that it asks for, now or later.
+    /// The puts in the request, including those of a last will.
     var puts: [Etcdserverpb_PutRequest] {
         switch request {
         case .put(let put): [put]
@@ -103,7 +103,7 @@ struct Call {
         }
     }
 
-    /// The request's bytes; those of a write carry the call's id.
+    /// The encoded request. A write also carries the request's ID.
     var body: [UInt8] {
         var bytes: [UInt8]
         switch request {
@@ -143,7 +143,7 @@ struct Call {
             if let txn { request.txn = txn }
             bytes = Self.bytes(request)
         case .users(let change):
-            // Only the first change's secret counts, and any will do here.
+            // The store uses only the secret of the first auth change, and any value works here.
             var secret: [UInt8] = []
             secret.append(littleEndian: id)
             secret += [UInt8](repeating: 0, count: AuthState.tokenSecretBytes - secret.count)
@@ -155,13 +155,13 @@ struct Call {
 
     private static func bytes(_ message: some SwiftProtobuf.Message) -> [UInt8] {
         guard let bytes: [UInt8] = try? message.serializedBytes() else {
-            preconditionFailure("a request without required fields can be serialized")
+            preconditionFailure("a request without required fields must be serializable")
         }
         return bytes
     }
 
-    /// The id in the body of an entry; nil when it came from no client of ours. A grant's entry is
-    /// written anew by the member, so its lease names the call.
+    /// Returns the request ID in an entry's body, or nil if no simulated client sent it. A member
+    /// re-encodes lease grants, so their lease ID serves as the request ID instead.
     static func id(inBody body: ArraySlice<UInt8>) -> CallID? {
         var reader = WireReader(body)
         while let tag = try? reader.nextTag() {
@@ -171,7 +171,7 @@ struct Call {
         return nil
     }
 
-    /// One line for the story.
+    /// A one-line description for the trace.
     var summary: String {
         func text(_ bytes: Data) -> String { String(decoding: bytes, as: UTF8.self) }
         return switch request {
@@ -193,10 +193,10 @@ struct Call {
         case .timeToLive(let lease): "time to live of \(lease)"
         case .leases: "list of leases"
         case .members: "list of members"
-        case .hash(let revision): "hash of \(revision)"
-        case .users(let change): "change \(change)"
+        case .hash(let revision): "hash at revision \(revision)"
+        case .users(let change): "auth change \(change)"
         case .provisional(let lease, let txn):
-            "txn of \(txn.success.count)/\(txn.failure.count) ops until lease \(lease) ends"
+            "confirmed commit of \(txn.success.count)/\(txn.failure.count) ops with lease \(lease)"
         case .will(let lease, let txn):
             txn == nil ? "confirm lease \(lease)" : "last will of lease \(lease)"
         }

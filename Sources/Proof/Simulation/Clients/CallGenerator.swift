@@ -2,7 +2,7 @@ import EtcdMessages
 import Foundation
 import RaftCore
 
-/// Draws the calls of the clients.
+/// Generates random client requests.
 struct CallGenerator {
     private let work: Scenario.Workload
     private var random: RandomStream
@@ -11,10 +11,10 @@ struct CallGenerator {
 
     private let maxOperations: Int
     private var userChanges: UserChanges
-    /// Where the range of all keys ends.
+    /// The end of the range that covers all keys.
     private var lastEnd = Data([0])
 
-    /// - Parameter maxOperations: what members take in one list of a transaction.
+    /// - Parameter maxOperations: The members' limit on operations in one branch of a transaction.
     init(
         work: Scenario.Workload, maxOperations: Int, leaseSeconds: ClosedRange<Int>,
         random: RandomStream
@@ -30,7 +30,8 @@ struct CallGenerator {
             + w.revoke + w.timeToLive + w.leases + w.hash + w.users + w.wills
     }
 
-    /// The next call, given the leases the clients know and the newest revision they have seen.
+    /// Returns the next request, given the known leases and the newest revision that clients have
+    /// seen.
     mutating func next(
         _ id: CallID, leases: [Int64], revision: Int64, users: UserModel
     ) -> Call.Request {
@@ -59,17 +60,18 @@ struct CallGenerator {
         if takes(w.timeToLive), let lease = random.pick(leases) {
             return .timeToLive(lease: lease)
         }
-        // Nobody gets three centuries.
+        // Occasionally request a TTL of three centuries, which must be rejected.
         let seconds = random.chance(20) ? 10_000_000_000 : Int64(random.draw(leaseSeconds))
         return .grant(lease: Int64(id), seconds: seconds)
     }
 
-    /// Something to be taken back or done when a lease ends, or that nothing is.
+    /// Returns a confirmed commit, a last will or a confirmation for a lease.
     private mutating func will(
         _ id: CallID, _ lease: Int64, leases: [Int64], revision: Int64
     ) -> Call.Request {
         if random.chance(250) { return .will(lease: lease, nil) }
-        // A will that spans the keys of rollouts needs permissions that the model does not know.
+        // A last will that covers the rollout keys needs permissions that the model does not
+        // implement.
         lastEnd = Data("l".utf8)
         defer { lastEnd = Data([0]) }
         let free = random.shuffled(Array(0..<min(work.keys, 100)))
@@ -79,11 +81,11 @@ struct CallGenerator {
     }
 
     private mutating func past(_ revision: Int64) -> Int64 {
-        // Now and then one that lies in the future.
+        // Occasionally return a future revision.
         max(1, revision - Int64(random.draw(0...60)) + (random.chance(50) ? 40 : 0))
     }
 
-    /// A key; now and then none, which is refused.
+    /// Returns a random key, or occasionally an empty one, which must be rejected.
     private mutating func key() -> Data {
         random.chance(2) && !work.singleKeysOnly
             ? Data() : key(random.index(work.keys))
@@ -119,7 +121,8 @@ struct CallGenerator {
         if work.emptyPermille > 0, random.chance(work.emptyPermille) { put.value = Data() }
         put.prevKv = random.chance(300)
         if random.chance(250), let lease = random.pick(leases) { put.lease = lease }
-        // Whoever leaves something as it is must not say what it shall be; some do.
+        // `ignoreValue` forbids a value and `ignoreLease` forbids a lease. Some requests set one
+        // anyway.
         if random.chance(30) {
             put.ignoreValue = true
             if random.chance(900) { put.value = Data() }
@@ -160,7 +163,7 @@ struct CallGenerator {
             case 2: range.minCreateRevision = bound
             default: range.maxCreateRevision = bound
             }
-            // Perhaps one that leaves nothing.
+            // The extra filter may exclude every key.
             if random.chance(200) { range.minModRevision = near(revision) }
         }
         range.keysOnly = random.chance(50)
@@ -179,7 +182,8 @@ struct CallGenerator {
     ) -> Etcdserverpb_TxnRequest {
         if random.chance(work.loadPermille) { return load(id, leases: leases) }
         let isReadOnly = random.chance(150)
-        // A transaction may put a key once, and not where it deletes. Now and then one tries.
+        // A transaction must not put a key twice or put a key that it deletes. A few transactions
+        // ignore this.
         let free = random.chance(30) ? nil : random.shuffled(Array(0..<min(work.keys, 100)))
         var txn = transaction(
             id, leases: leases, revision: revision, free: free, depth: 0, isReadOnly: isReadOnly)
@@ -187,7 +191,7 @@ struct CallGenerator {
         return txn
     }
 
-    /// Puts many keys that follow one another.
+    /// Returns a transaction that puts many consecutive keys.
     private mutating func load(_ id: CallID, leases: [Int64]) -> Etcdserverpb_TxnRequest {
         var txn = Etcdserverpb_TxnRequest()
         let count = min(work.keys, 100)
@@ -203,13 +207,14 @@ struct CallGenerator {
         return txn
     }
 
-    /// - Parameter free: keys that nothing else in it writes; nil where nobody takes care of that.
+    /// - Parameter free: The keys that no other operation of the transaction writes, or nil to
+    ///   allow duplicates.
     private mutating func transaction(
         _ id: CallID, leases: [Int64], revision: Int64, free: [Int]?, depth: Int, isReadOnly: Bool
     ) -> Etcdserverpb_TxnRequest {
         var txn = Etcdserverpb_TxnRequest()
         for _ in 0..<random.draw(0...2) { txn.compare.append(compare(revision, leases)) }
-        // Only one of them runs: both may write the same.
+        // Only one branch runs, so both may write the same keys.
         txn.success = operations(
             id, leases: leases, revision: revision, free: free, depth: depth, readOnly: isReadOnly)
         txn.failure = operations(
@@ -241,7 +246,7 @@ struct CallGenerator {
             compare.value = Data("v\(random.draw(0...9))".utf8)
             if work.emptyPermille > 0, random.chance(work.emptyPermille) { compare.value = Data() }
         }
-        // Whoever brings a number of another kind compares with nought.
+        // Setting a field that does not match the target makes the comparison use zero.
         if random.chance(20) { compare.lease = 7 }
         return compare
     }
@@ -270,7 +275,7 @@ struct CallGenerator {
                 }
                 operation.requestDeleteRange = deletion
             case 6 where depth < 2:
-                // It gets some of the keys for itself.
+                // Reserve some of the free keys for the nested transaction.
                 let share = free.map { _ in Array(rest.suffix(3)) }
                 rest.removeLast(min(3, rest.count))
                 operation.requestTxn = transaction(
@@ -281,7 +286,7 @@ struct CallGenerator {
             }
             operations.append(operation)
         }
-        // An entry has to fit into a segment.
+        // Shorten the values, because an entry must fit into a log segment.
         if operations.count > 3 {
             for place in operations.indices {
                 guard case .requestPut(var put)? = operations[place].request else { continue }
@@ -294,13 +299,13 @@ struct CallGenerator {
 }
 
 extension Etcdserverpb_TxnRequest {
-    /// Lets each range of a transaction that only reads be content with the past.
+    /// Marks every range of a read-only transaction as serializable.
     fileprivate mutating func beSerializable() {
         for place in success.indices { success[place].requestRange.serializable = true }
         for place in failure.indices { failure[place].requestRange.serializable = true }
     }
 
-    /// Whether a member may answer it from what it has.
+    /// Whether a member may serve the transaction from its local state.
     var isSerializable: Bool {
         let operations = success + failure
         return !operations.isEmpty && operations.allSatisfy(\.requestRange.serializable)

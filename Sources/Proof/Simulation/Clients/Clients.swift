@@ -3,12 +3,13 @@ import KVCore
 import RaftCore
 import Replica
 
-/// The clients: sessions that call, watchers that listen, and the oracle that judges.
+/// The simulated clients: sessions that send requests, watchers, and the oracle that checks their
+/// responses.
 struct Clients {
     struct Session {
         var member: Int
         var call: CallID?
-        /// Who it last logged in as.
+        /// The user of the session's last login.
         var principal: Principal?
     }
     struct Watcher {
@@ -26,23 +27,23 @@ struct Clients {
     var generator: CallGenerator
     var sessions: [Session] = []
     var watchers: [Watcher] = []
-    /// Calls that weren't answered yet. Their request ids are the calls' own.
+    /// The requests in flight. A `CallID` is also the request's `RequestID`.
     var calls: [CallID: Call] = [:]
     var watcherOfStream: [WatchStreamID: Int] = [:]
     var history: RegisterHistory
     private var nextID: UInt64
-    /// Operators' requests, which no oracle judges.
+    /// The operator's requests, which the oracle does not check.
     private(set) var operatorRequests: Set<RequestID> = []
     enum Purge: Equatable {
         case sent
         case committed(denial: EtcdError?)
     }
     var purges: [RequestID: Purge] = [:]
-    /// Unanswered requests to change the membership, with their deadlines.
+    /// The membership requests in flight, with their deadlines.
     var membershipRequests: [RequestID: Microseconds] = [:]
     private var loginRandom: RandomStream
 
-    /// Who may do everything, whatever passwords change.
+    /// The root user, with a token that no password change invalidates.
     static let root = Principal(name: AuthState.root, provenAt: .max)
 
     init(scenario: Scenario, random: RandomStream) {
@@ -59,7 +60,7 @@ struct Clients {
         let model = scenario.genesis.model(scenario.settings.store)
         var leases = LeaseOracle(
             driftPerMillion: scenario.machine.driftPerMillion, clocksJump: scenario.machine.jumps)
-        // Restored ones begin with their full time.
+        // Restored leases start with their full TTL.
         for (lease, seconds) in model.leases {
             leases.granted(lease, seconds: seconds, invokedAt: 0, now: 0)
         }
@@ -73,8 +74,8 @@ struct Clients {
         }
     }
 
-    /// A session gets a token now and then, as it would if somebody had asked for one. It may keep one that
-    /// is void.
+    /// Occasionally gives a session a new token, as a login would. Otherwise the session keeps its
+    /// token, even an invalid one.
     mutating func logIn(_ session: Int) {
         guard work.hasUsers else { return }
         sessions[session].principal = logIn(session, instead: sessions[session].principal)
@@ -89,7 +90,7 @@ struct Clients {
         if loginRandom.chance(20) { return loginRandom.chance(500) ? nil : .impostor }
         let name = UserChanges.users[number % UserChanges.users.count]
         let users = oracle.model.users
-        // Where users don't count nobody can log in, and where they do only they can.
+        // A login requires that authentication is enabled and that the user exists.
         guard users.isEnabled, users.users[name] != nil else { return old }
         return Principal(name: name, provenAt: users.revision)
     }
@@ -105,7 +106,7 @@ struct Clients {
         return id
     }
 
-    /// A member's process ended: nobody there will answer.
+    /// Abandons the requests and watch streams of a member whose process has ended.
     mutating func memberLost(_ member: Int) {
         for id in calls.keys.sorted() where calls[id]!.member == member {
             let call = calls.removeValue(forKey: id)!

@@ -1,19 +1,19 @@
 import RaftCore
 
-/// What clients may believe about leases.
+/// Checks the lease guarantees that clients rely on.
 ///
-/// A lease doesn't end before its time, counted from the sending of the last renewal that was
-/// acknowledged, on a clock that runs as fast as clocks may here. It isn't renewed after its end,
-/// and isn't reported gone while it lives.
+/// A lease never expires before its TTL has passed on the fastest clock of the run, measured from
+/// when the last acknowledged renewal was sent. An ended lease is never renewed, and a live lease
+/// is never reported as missing.
 struct LeaseOracle {
     private struct Lease {
         var seconds: Int64
         /// When the grant was committed.
         var grantedAt: Microseconds
-        /// When the last renewal was sent that was acknowledged.
+        /// When the last acknowledged renewal was sent.
         var renewedAt: Microseconds
-        /// When the grant was committed, or when the last renewal came to its end, whatever became of
-        /// it: until then the lease may have got its full time.
+        /// The latest time at which the TTL may have been reset: the commit of the grant, or the
+        /// end of the last renewal request, whatever its outcome.
         var openUntil: Microseconds
         var endedAt: Microseconds?
     }
@@ -26,14 +26,14 @@ struct LeaseOracle {
         self.clocksJump = clocksJump
     }
 
-    /// Leases that haven't ended, ascending.
+    /// The live leases, in ascending order.
     var living: [Int64] { leases.keys.filter { leases[$0]!.endedAt == nil }.sorted() }
 
-    /// The leases granted last, ended or not, ascending.
+    /// Returns the most recently granted leases, including ended ones, in ascending order.
     func recent(_ count: Int) -> [Int64] { Array(leases.keys.sorted().suffix(count)) }
 
-    /// When the last lease must have ended if nobody renews one: a new leader may grant each its full
-    /// time once more, on a clock that runs as slow as clocks may here.
+    /// Returns the time by which all leases must have expired if none is renewed. A new leader may
+    /// reset each TTL, and may have the slowest clock of the run.
     func lastEnd(newestLeadership: Microseconds) -> Microseconds {
         leases.values.filter { $0.endedAt == nil }.map { lease in
             let time = Microseconds(lease.seconds) * 1_000_000
@@ -42,7 +42,7 @@ struct LeaseOracle {
         }.max() ?? 0
     }
 
-    // MARK: - The log
+    // MARK: - Committed entries
 
     mutating func granted(
         _ lease: Int64, seconds: Int64, invokedAt: Microseconds, now: Microseconds
@@ -62,20 +62,20 @@ struct LeaseOracle {
             throw Violation(
                 "LeaseOracle",
                 """
-                lease \(lease) of \(known.seconds) s ended \
+                lease \(lease) of \(known.seconds) s expired \
                 \((now - known.renewedAt) / 1_000) ms after its renewal was sent
                 """)
         }
     }
 
-    // MARK: - The clients
+    // MARK: - Responses
 
-    /// Nobody waits for a renewal any more: it was answered, has failed, or was given up.
+    /// Records that a renewal request has succeeded, failed or been abandoned.
     mutating func renewalEnded(_ lease: Int64, now: Microseconds) {
         leases[lease]?.openUntil = now
     }
 
-    /// A renewal was answered.
+    /// Checks the response to a renewal.
     mutating func renewed(
         _ lease: Int64, seconds: Int64, invokedAt: Microseconds
     ) throws(Violation) {
@@ -90,22 +90,22 @@ struct LeaseOracle {
             return
         }
         if let ended = known.endedAt, ended < invokedAt {
-            throw Violation("LeaseOracle", "lease \(lease) was renewed after its end")
+            throw Violation("LeaseOracle", "lease \(lease) was renewed after it ended")
         }
         guard seconds == known.seconds else {
             throw Violation(
-                "LeaseOracle", "lease \(lease) of \(known.seconds) s was renewed for \(seconds)")
+                "LeaseOracle", "lease \(lease) of \(known.seconds) s was renewed for \(seconds) s")
         }
         leases[lease]!.renewedAt = max(known.renewedAt, invokedAt)
     }
 
-    /// A question for the time left was answered.
+    /// Checks the response to a time-to-live request.
     func reported(
         _ lease: Int64, secondsLeft: Int64, granted: Int64, invokedAt: Microseconds
     ) throws(Violation) {
         guard let known = leases[lease] else {
             guard secondsLeft == -1 else {
-                throw Violation("LeaseOracle", "lease \(lease) was never granted, but has time")
+                throw Violation("LeaseOracle", "lease \(lease) was never granted, but has a TTL")
             }
             return
         }
@@ -114,7 +114,7 @@ struct LeaseOracle {
             return
         }
         if let ended = known.endedAt, ended < invokedAt {
-            throw Violation("LeaseOracle", "lease \(lease) has time left after its end")
+            throw Violation("LeaseOracle", "lease \(lease) has a TTL after it ended")
         }
         guard granted == known.seconds else {
             throw Violation(
@@ -123,26 +123,26 @@ struct LeaseOracle {
         }
     }
 
-    /// A member listed the leases that there are.
+    /// Checks the response to a request for the list of leases.
     func listed(_ listed: [Int64], invokedAt: Microseconds) throws(Violation) {
         guard Set(listed).count == listed.count else {
             throw Violation("LeaseOracle", "a lease is listed twice")
         }
         for lease in listed {
             guard let known = leases[lease], known.endedAt ?? .max >= invokedAt else {
-                throw Violation("LeaseOracle", "lease \(lease) is listed, which had ended")
+                throw Violation("LeaseOracle", "lease \(lease) is listed after it ended")
             }
         }
         for (lease, known) in leases where known.endedAt == nil && known.grantedAt < invokedAt {
             guard listed.contains(lease) else {
-                throw Violation("LeaseOracle", "lease \(lease) isn't listed while it lives")
+                throw Violation("LeaseOracle", "live lease \(lease) is not listed")
             }
         }
     }
 
     private func checkGone(_ lease: Int64, _ known: Lease) throws(Violation) {
         guard known.endedAt != nil else {
-            throw Violation("LeaseOracle", "lease \(lease) is reported gone while it lives")
+            throw Violation("LeaseOracle", "live lease \(lease) is reported as missing")
         }
     }
 }

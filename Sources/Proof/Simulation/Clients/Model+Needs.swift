@@ -3,11 +3,11 @@ import EtcdWire
 import Foundation
 import KVCore
 
-/// Which rights a call needs, by the keys that hang on leases now.
+/// The permissions that requests need, given the keys currently attached to leases.
 extension Model {
     typealias Need = UserModel.Need
 
-    /// The rights that an entry needs which a client asked for; nil for a member's own.
+    /// Returns the permissions that a client's entry needs, or nil for an internal entry.
     func needs(of envelope: Envelope) throws -> [Need]? {
         guard let direct = try directNeeds(of: envelope) else { return nil }
         guard rulesVersion >= ClusterRules.versionWithIndirectPermissions else { return direct }
@@ -44,7 +44,7 @@ extension Model {
         }
     }
 
-    /// The rights that a call needs which asks for no entry.
+    /// Returns the permissions needed by a request that creates no log entry.
     func needs(of call: Call) -> [Need] {
         switch call.request {
         case .range(let range): [.keys(.read, Array(range.key), Array(range.rangeEnd))]
@@ -55,7 +55,7 @@ extension Model {
         case .members: [.user]
         case .hash: [.root]
         case .put, .deleteRange, .compact, .grant, .revoke, .users, .provisional, .will:
-            preconditionFailure("these ask for an entry")
+            preconditionFailure("the permissions of a write are derived from its entry")
         }
     }
 
@@ -103,7 +103,7 @@ extension Etcdserverpb_TxnRequest {
 }
 
 extension Envelope {
-    /// The puts that an entry asks for, now or later.
+    /// The puts in the entry, including those of a last will.
     var puts: [Etcdserverpb_PutRequest] {
         get throws {
             kind == .put
@@ -112,7 +112,7 @@ extension Envelope {
         }
     }
 
-    /// Who called, as the member that took the call wrote it down.
+    /// The user who sent the request, as recorded by the member that received it.
     var caller: Principal? {
         user.isEmpty && authRevision == 0
             ? nil : Principal(name: Array(user), provenAt: authRevision)

@@ -34,7 +34,7 @@ extension Model {
         let known = EntryExtras(decoding: envelope.extras).checkedRules
         var changes = puts.map(\.rule.mod)
         if rulesVersion >= ClusterRules.versionWithPurgeAndDocumentRules {
-            // The rules of shorter prefixes count as well.
+            // A change to the rule of a shorter prefix also outdates the validation.
             changes = rules.filter { rule in
                 puts.contains {
                     $0.put.key.starts(with: rule.key.dropFirst(ReservedKeys.rules.count))

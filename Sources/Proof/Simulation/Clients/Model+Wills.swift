@@ -3,14 +3,14 @@ import EtcdWire
 import Foundation
 import KVCore
 
-/// What happens when leases end, written down as plainly as possible.
+/// A deliberately simple model of last wills and confirmed commits.
 struct WillModel {
-    /// A change that is taken back.
+    /// An unconfirmed change, which is reverted when its lease ends.
     struct Change {
-        /// What it made of the key.
+        /// The version that the change wrote.
         var made: Model.Version
         var before: Model.Version?
-        /// Whether somebody had changed the key since when the cluster began anew.
+        /// Whether the key had been changed again by the time of a restore.
         var isOvertaken = false
     }
     struct Will {
@@ -20,12 +20,12 @@ struct WillModel {
     }
 
     fileprivate(set) var wills: [Int64: Will] = [:] { didSet { changeCount += 1 } }
-    /// How often one of them has changed.
+    /// The number of changes to `wills`.
     private(set) var changeCount = 0
-    /// Changes that may wait for the end of one lease.
+    /// The maximum number of unconfirmed changes per lease.
     var limit = Int.max
 
-    /// What they count towards the quota.
+    /// The bytes that last wills and unconfirmed changes count towards the quota.
     var storedBytes: UInt64 {
         wills.values.reduce(0) { sum, will in
             will.changes.reduce(sum + will.transactionBytes) {
@@ -36,7 +36,7 @@ struct WillModel {
 }
 
 extension Model {
-    /// The rights that it takes to decide about the end of a lease.
+    /// Returns the permissions needed for the writes that happen when a lease ends.
     func needs(will lease: Int64) -> [Need] {
         guard let will = wills.wills[lease] else { return [] }
         return will.changes.map { .keys(.write, $0.made.key, []) }
@@ -46,7 +46,7 @@ extension Model {
     mutating func applyProvisional(_ request: Martletpb_ProvisionalRequest) -> Outcome {
         guard rulesVersion >= ClusterRules.versionWithMemory else { return .failed(.notCapable) }
         guard leases[request.lease] != nil else { return .failed(.leaseNotFound) }
-        // The first by key that waits already, whoever is to confirm it.
+        // The error names the lowest key that already has an unconfirmed change, under any lease.
         let waiting = wills.wills.flatMap { lease, will in will.changes.map { ($0.made.key, lease) }
         }
         .sorted { $0.0.lexicographicallyPrecedes($1.0) }
@@ -76,7 +76,7 @@ extension Model {
         }
     }
 
-    /// What it takes to keep all that either branch may replace.
+    /// Returns the bytes needed to save every value that either branch may replace.
     private func replacedBytes(_ request: Etcdserverpb_TxnRequest) -> UInt64 {
         func bytes(_ key: Data, _ end: Data) -> UInt64 {
             values([UInt8](key), [UInt8](end), at: revision).reduce(0) {
@@ -93,7 +93,7 @@ extension Model {
         }
     }
 
-    /// Keys that either branch names: of a range as many as it holds.
+    /// Returns the number of keys that either branch writes. A range contributes its current keys.
     private func namedKeys(_ request: Etcdserverpb_TxnRequest) -> Int {
         (request.success + request.failure).reduce(0) { sum, operation in
             switch operation.request {
@@ -124,7 +124,7 @@ extension Model {
         return .will
     }
 
-    /// A lease has ended.
+    /// Reverts the unconfirmed changes of an ended lease, then runs its last will.
     mutating func carryOutWill(of lease: Int64) {
         guard let will = wills.wills.removeValue(forKey: lease) else { return }
         for change in will.changes where isUntouched(change) {
@@ -142,7 +142,7 @@ extension Model {
         if let transaction = will.transaction { _ = transact(transaction) }
     }
 
-    /// Says of each change whether it still stands, before the past is forgotten.
+    /// Marks the unconfirmed changes that were overwritten, before a restore discards the history.
     mutating func noteOvertakenChanges() {
         for (lease, will) in wills.wills {
             for (index, change) in will.changes.enumerated() where !isUntouched(change) {
@@ -151,7 +151,7 @@ extension Model {
         }
     }
 
-    /// Whether nobody has changed the key since, but for leases that ended.
+    /// Whether the key has not changed since, except through the end of a lease.
     private func isUntouched(_ change: WillModel.Change) -> Bool {
         !change.isOvertaken
             && versions(of: change.made.key).allSatisfy {
@@ -161,7 +161,7 @@ extension Model {
 }
 
 extension Envelope {
-    /// The transaction that an entry asks for, now or later.
+    /// The transaction in the entry, which may be a confirmed commit or a last will.
     var transaction: Etcdserverpb_TxnRequest? {
         get throws {
             let body = Data(body)

@@ -3,8 +3,8 @@ import EtcdWire
 import KVCore
 import Foundation
 
-/// What the map should be: the data model of etcd written down as plainly as possible, with the
-/// whole history. It shares no code with the store it is compared with.
+/// A deliberately simple implementation of etcd's data model that keeps the whole history. It
+/// shares no code with the store that it is compared with.
 struct Model {
     /// A version of a key; a deletion has version 0.
     struct Version: Equatable {
@@ -31,14 +31,14 @@ struct Model {
             return message
         }
     }
-    /// Where a map begins that isn't empty: its only key, at a revision of its own.
+    /// The initial state of the map: its revision and at most one key.
     struct Beginning {
         var revision: Int64
         var key: [UInt8]?
 
         static let zero = Beginning(revision: 1, key: nil)
     }
-    /// A change with what it replaced.
+    /// A new version of a key, with the version that it replaced.
     struct Change {
         var version: Version
         var previous: Version?
@@ -46,36 +46,36 @@ struct Model {
     typealias Operation = Etcdserverpb_RequestOp
     typealias Answer = Etcdserverpb_ResponseOp
 
-    /// What a version counts beside its key and value, and what a lease does.
+    /// The quota overhead of a version in addition to its key and value, and the size of a lease.
     static let versionBytes: UInt64 = 96
     private static let leaseBytes: UInt64 = 64
 
     private(set) var revision: Int64 = 1
     private(set) var compacted: Int64 = 0
-    /// Bytes beyond which nothing may be added.
+    /// The space quota, in bytes.
     private(set) var quota: UInt64
-    /// The version of the rules that all go by.
+    /// The cluster version.
     private(set) var rulesVersion = ClusterRules.firstVersion
-    /// Who may do what.
+    /// The users, roles and permissions.
     private(set) var users = UserModel()
-    /// What counts towards them: every version that a compaction leaves, and the leases.
+    /// The bytes counted towards the quota: all uncompacted versions, and the leases.
     private(set) var storedBytes: UInt64 = 0
-    /// The revisions at which the keys of a lease were deleted with it.
+    /// The revisions at which the end of a lease deleted its keys.
     private(set) var leaseEnds: Set<Int64> = []
     /// The revision after the last entry that deleted a validation rule.
     private(set) var ruleDeletion: Int64 = 0
-    /// What happens when leases end.
+    /// The last wills and unconfirmed changes.
     var wills = WillModel()
-    /// Seconds granted, by lease.
+    /// The granted TTL of each lease, in seconds.
     private(set) var leases: [Int64: Int64] = [:]
-    /// The changes of each revision behind the first.
+    /// The changes of each revision after `firstRevision`.
     private var changes: [[Change]] = []
     private var firstRevision: Int64
     private var keys: [[UInt8]] = []
     private var history: [[UInt8]: [Version]] = [:]
     private var open: [Change] = []
 
-    /// An empty map, or one that begins with a single key at a later revision.
+    /// Creates an empty map, or a map with a single key at a later revision.
     init(beginning: Beginning = .zero, quota: UInt64 = .max) {
         self.quota = quota
         firstRevision = beginning.revision
@@ -90,16 +90,16 @@ struct Model {
         storedBytes = Self.versionBytes + UInt64(key.count)
     }
 
-    /// Goes on as a new cluster that has what is there now, and no past.
+    /// Models a restore: keeps the current keys and discards their history.
     ///
-    /// - Parameter recordedQuota: that of the restored snapshot. It applies until the new leader
-    ///   proposes its own, except at the first cluster version, whose snapshots have none.
+    /// - Parameter recordedQuota: The quota in the restored snapshot. It applies until the new
+    ///   leader proposes its own, except at cluster version 1, whose snapshots have none.
     mutating func restore(at next: Int64, quota: UInt64, recordedQuota: UInt64) {
         noteOvertakenChanges()
         history = history.compactMapValues { versions in
             versions.last.flatMap { $0.isDeletion ? nil : [$0] }
         }
-        // A revision has a change.
+        // Every revision needs a change, so add a tombstone for an unused key.
         var mark: [UInt8] = [0]
         while history[mark] != nil { mark.append(0) }
         history[mark] = [
@@ -108,7 +108,7 @@ struct Model {
         keys = history.keys.sorted { $0.lexicographicallyPrecedes($1) }
         changes = []
         (revision, firstRevision) = (next, next)
-        // Nobody would know what users are before the rules say so.
+        // A restored store with users needs a cluster version that supports them.
         rulesVersion =
             rulesVersion >= ClusterRules.versionWithMemory
             ? rulesVersion
@@ -119,7 +119,7 @@ struct Model {
 
     // MARK: - Reading
 
-    /// What changed at a revision.
+    /// Returns the changes made at a revision.
     func changes(at revision: Int64) -> [Change] {
         let place = revision - firstRevision - 1
         if place == -1, let key = keys.first(where: { history[$0]?.first?.mod == revision }) {
@@ -128,7 +128,7 @@ struct Model {
         return place >= 0 && place < changes.count ? changes[Int(place)] : []
     }
 
-    /// All that was made of a key, deletions too, compacted or not.
+    /// Returns all versions of a key, including deletions and compacted versions.
     func versions(of key: [UInt8]) -> [Version] { history[key] ?? [] }
 
     /// The live version of a key at a revision.
@@ -138,7 +138,7 @@ struct Model {
         return found
     }
 
-    /// The live versions in a range at a revision, by key.
+    /// The live versions in a range at a revision, sorted by key.
     func values(_ key: [UInt8], _ end: [UInt8], at revision: Int64) -> [Version] {
         if end.isEmpty { return value(key, at: revision).map { [$0] } ?? [] }
         return keys.filter { Self.contains($0, from: key, to: end) }
@@ -151,12 +151,13 @@ struct Model {
         return end == [0] || key.lexicographicallyPrecedes(end)
     }
 
-    /// Keys that hang on a lease now.
+    /// Returns the keys currently attached to a lease.
     func keys(ofLease lease: Int64) -> [[UInt8]] {
         keys.filter { value($0, at: revision)?.lease == lease }
     }
 
-    /// A range's answer at a revision, without header and without the request's checks.
+    /// Returns the response to a range at a revision, without a header. The request is not
+    /// validated.
     func range(
         _ request: Etcdserverpb_RangeRequest, at revision: Int64
     ) -> Etcdserverpb_RangeResponse {
@@ -177,7 +178,7 @@ struct Model {
         return response
     }
 
-    /// Filters and sorts as a request wants it.
+    /// Applies a request's revision filters and sort order.
     private func arrange(_ found: inout [Version], for request: Etcdserverpb_RangeRequest) {
         func isWithin(_ revision: Int64, _ low: Int64, _ high: Int64) -> Bool {
             (low == 0 || revision >= low) && (high == 0 || revision <= high)
@@ -186,7 +187,7 @@ struct Model {
             request.minModRevision, request.maxModRevision, request.minCreateRevision,
             request.maxCreateRevision,
         ]
-        // An order that wasn't asked for is given to what the limit has let through.
+        // Without an explicit sort order or filter, the limit applies before sorting.
         if request.limit > 0, request.sortOrder == .none, bounds.allSatisfy({ $0 == 0 }) {
             found = Array(found.prefix(Int(min(request.limit, .max - 1)) + 1))
         }
@@ -204,7 +205,7 @@ struct Model {
             case .UNRECOGNIZED: false
             }
         }
-        // Equals stay in the order of their keys.
+        // Ties are broken by key order.
         let order = found.indices.sorted { a, b in
             let (first, second) = request.sortOrder == .descend ? (b, a) : (a, b)
             if precedes(found[first], found[second]) { return true }
@@ -286,16 +287,16 @@ struct Model {
         }
     }
 
-    /// Whether that much may be added.
+    /// Whether `bytes` more fit within the quota.
     func hasRoom(for bytes: UInt64) -> Bool { storedBytes + wills.storedBytes + bytes <= quota }
 
-    /// What a put adds to what is stored.
+    /// Returns the bytes that a put adds to the store.
     private func cost(of put: Etcdserverpb_PutRequest) -> UInt64 {
         let kept = put.ignoreValue ? value(Array(put.key), at: revision)?.value.count ?? 0 : 0
         return Self.versionBytes + UInt64(put.key.count + put.value.count + kept)
     }
 
-    /// What the puts on a transaction's way add.
+    /// Returns the bytes added by the puts in the branches that a transaction takes.
     private func cost(of request: Etcdserverpb_TxnRequest, path: inout ArraySlice<Bool>) -> UInt64 {
         var bytes: UInt64 = 0
         for operation in path.removeFirst() ? request.success : request.failure {
@@ -313,7 +314,7 @@ struct Model {
     private func holds(_ compare: Etcdserverpb_Compare) -> Bool {
         let found = values(Array(compare.key), Array(compare.rangeEnd), at: revision)
         if found.isEmpty {
-            // A key that doesn't exist has no value to compare, and zero for the rest.
+            // For a missing key, a value comparison fails and all other fields are zero.
             if compare.target == .value { return false }
             return holds(
                 compare, Version(key: [], value: [], create: 0, mod: 0, version: 0, lease: 0))
@@ -345,7 +346,7 @@ struct Model {
         }
     }
 
-    /// Which branch each transaction takes, decided before anything is written.
+    /// Evaluates the comparisons of all nested transactions, before anything is written.
     private func branches(_ request: Etcdserverpb_TxnRequest, into path: inout [Bool]) {
         let succeeded = request.compare.allSatisfy(holds)
         path.append(succeeded)
@@ -402,13 +403,13 @@ struct Model {
         return response
     }
 
-    /// A transaction that only reads, at a revision, without header.
+    /// Returns the response to a read-only transaction at a revision, without a header.
     func read(
         _ request: Etcdserverpb_TxnRequest, at revision: Int64
     ) -> Result<Etcdserverpb_TxnResponse, EtcdError> {
         var past = self
         past.revision = revision
-        // Whether the past is still there is judged by what the member knew, not by us.
+        // The member may not have applied the latest compaction, so the model ignores it here.
         past.compacted = 0
         return past.transact(request)
     }
@@ -434,7 +435,7 @@ struct Model {
 
     // MARK: - Entries
 
-    /// What an entry leads to.
+    /// The result of applying an entry.
     enum Outcome {
         case put(Etcdserverpb_PutResponse)
         case deleteRange(Etcdserverpb_DeleteRangeResponse)
@@ -443,12 +444,12 @@ struct Model {
         case granted(lease: Int64, seconds: Int64)
         case revoked(lease: Int64)
         case expired([Int64])
-        /// What happens when a lease ends was decided.
+        /// A last will was set or cleared.
         case will
         case failed(EtcdError)
         /// Nothing was written; the member validates the request again and resubmits it.
         case outdatedValidation
-        /// Users or roles were changed, or were so already.
+        /// An auth change succeeded, possibly without changing anything.
         case users
         case nothing
     }
@@ -470,7 +471,7 @@ struct Model {
                 .map(Outcome.failed) ?? .outdatedValidation
         }
         let body = Data(envelope.body)
-        // Nobody may do what makes no sense.
+        // An invalid transaction is rejected before its key permissions are checked.
         if let request = try envelope.transaction {
             if let error = users.refusal(of: [], by: envelope.caller) { return .failed(error) }
             guard request.success.writeEachKeyOnce, request.failure.writeEachKeyOnce else {
@@ -486,7 +487,8 @@ struct Model {
         switch envelope.kind {
         case .put:
             let request = try Etcdserverpb_PutRequest(serializedBytes: body)
-            // A put alone looks at the lease first, a transaction at the flags.
+            // A single put checks the lease first, whereas a transaction checks the ignore flags
+            // first.
             if request.lease != 0, leases[request.lease] == nil { return .failed(.leaseNotFound) }
             if let error = fault(request) { return .failed(error) }
             guard hasRoom(for: cost(of: request)) else { return .failed(.noSpace) }
@@ -553,13 +555,13 @@ struct Model {
 }
 
 extension [Etcdserverpb_RequestOp] {
-    /// Whether no key is put twice, nor put and deleted. The two branches of a transaction inside
-    /// exclude each other.
+    /// Whether no key is put twice, or both put and deleted. The two branches of a nested
+    /// transaction are mutually exclusive.
     var writeEachKeyOnce: Bool { writes != nil }
 
     private typealias Writes = (puts: Set<Data>, deletions: [(Data, Data)])
 
-    /// What the operations may write, nil if that isn't allowed.
+    /// The keys and ranges that the operations may write, or nil if they conflict.
     private var writes: Writes? {
         var parts: [Writes] = []
         for operation in self {

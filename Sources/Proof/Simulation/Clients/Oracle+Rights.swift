@@ -1,38 +1,39 @@
 import EtcdWire
 import KVCore
 
-/// What callers may see, and what they may be refused.
+/// Checks that requests are allowed and denied according to the caller's permissions.
 extension Oracle {
-    /// A call that asked for no entry was answered.
+    /// Checks that the caller had permission for a successful request that created no log entry.
     func checkRights(_ call: Call) throws(Violation) {
         guard isJudgeable(call) else { return }
         let first = call.isSerializable ? 0 : call.usersFloor
         guard users.allowed(model.needs(of: call), to: call.principal, since: first) else {
             throw Violation(
-                "Oracle", "\(call.summary) was answered to \(call.callerName), who may not see it")
+                "Oracle", "\(call.summary) succeeded for \(call.callerName), who lacks permission")
         }
     }
 
-    /// A call that asked for no entry was refused for want of rights.
+    /// Checks that the caller lacked permission for a denied request that created no log entry.
     func checkDenial(_ call: Call, _ error: EtcdError) throws(Violation) {
         guard isJudgeable(call) else { return }
-        // A member answers for its own hash alone, and by what it knows.
+        // A member serves `HashKV` from its local state, so its permissions may be stale.
         let first = if case .hash = call.request { 0 } else { call.usersFloor }
         guard users.refused(model.needs(of: call), to: call.principal, with: error, since: first)
         else {
             throw Violation(
                 "Oracle",
-                "\(call.summary) was refused with \(error) to \(call.callerName), who may see it")
+                "\(call.summary) failed with \(error) for \(call.callerName), who has permission")
         }
     }
 
-    /// Whether a write may have been refused before it entered the log: to those whom nobody knows.
+    /// Whether the caller may have been unauthenticated, so that the write was rejected before its
+    /// proposal.
     func isStranger(_ call: Call, _ error: EtcdError) -> Bool {
         users.refused([.user], to: call.principal, with: error, since: call.usersFloor)
     }
 
-    /// Whether a member may have denied a lease to a write before the proposal, as it does while
-    /// apply does not check that.
+    /// Whether a member may have denied a lease attachment before the proposal, as it does at
+    /// cluster versions whose apply omits that check.
     func isDeniedAttachment(_ call: Call, _ error: EtcdError) -> Bool {
         error == .permissionDenied && call.puts.contains { $0.lease != 0 }
             && call.versionFloor < ClusterRules.versionWithIndirectPermissions
@@ -53,8 +54,8 @@ extension Oracle {
                 [.writer], to: call.principal, with: .permissionDenied, since: call.usersFloor)
     }
 
-    /// Which keys hang on a lease, and what its last will writes, is certain only if nothing has changed since the
-    /// call was made.
+    /// Whether the required permissions are certain. They depend on a lease's keys and last will,
+    /// so those must not have changed since the request was sent.
     private func isJudgeable(_ call: Call) -> Bool {
         switch call.request {
         case .keepAlive, .timeToLive, .leases:
@@ -70,6 +71,7 @@ extension Oracle {
 extension Call {
     fileprivate var callerName: String {
         guard let principal else { return "nobody" }
-        return String(decoding: principal.name, as: UTF8.self) + " of \(principal.provenAt)"
+        return String(decoding: principal.name, as: UTF8.self)
+            + " at auth revision \(principal.provenAt)"
     }
 }

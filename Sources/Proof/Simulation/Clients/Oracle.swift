@@ -7,35 +7,36 @@ import RaftCore
 import Replica
 import SwiftProtobuf
 
-/// Knows what clients may be told.
+/// Checks every response against a model of the store.
 ///
-/// The oracle follows the committed log: the moment an entry is committed anywhere, a model applies
-/// it and notes what its caller must be told. So an answer to a write can be checked when it comes,
-/// and an answer to a read against the model at the revision that the answer names. A call whose
-/// outcome is unknown may turn up in the log for ever; one that failed for certain, never.
+/// As soon as an entry commits on any member, the model applies it and records the expected
+/// response. A write's response is compared with that record, and a read's response with the model
+/// at the revision in its header. A request with an unknown outcome may commit at any later time. A
+/// request that definitely failed must never commit.
 public struct Oracle {
     private struct Expectation {
         var outcome: Model.Outcome
         var revision: Int64
         var index: LogIndex
-        /// The state of users and roles behind it.
+        /// The index in `UserHistory` of the auth state after the entry.
         var users: Int
     }
     private(set) var model: Model
     private(set) var users: UserHistory
-    /// The newest state of users and roles that any client was told of.
+    /// The newest auth state that was acknowledged to any client.
     private(set) var acknowledgedUsers = UserHistory().newest
     private(set) var leases: LeaseOracle
     private var expectations: [CallID: Expectation] = [:]
     private var failedForCertain: Set<CallID> = []
     private var grantedAt: [Int64: Microseconds] = [:]
-    /// The highest revision any client was told.
+    /// The highest revision that any client has seen.
     private(set) var acknowledged: Int64 = 1
-    /// The newest compaction any client was told of.
+    /// The newest compaction that was acknowledged to any client.
     private(set) var acknowledgedCompaction: Int64 = 0
-    /// What a session last saw with serializable reads of a member in one of its lives.
+    /// The highest revision that each session has seen from each process, which bounds its
+    /// serializable reads.
     private var lastSeen: [SessionPlace: Int64] = [:]
-    /// Answers checked, by kind; a check that never runs proves nothing.
+    /// The number of checked responses, by kind. Tests use it to verify that the checks have run.
     private(set) var counts = Counts()
 
     private struct SessionPlace: Hashable {
@@ -43,23 +44,23 @@ public struct Oracle {
         var member: Int
         var boot: UInt64
     }
-    /// How much was checked.
+    /// The number of requests and entries that the oracle has checked.
     public struct Counts: Sendable {
-        /// Writes that were acknowledged.
+        /// Acknowledged writes.
         public var writes = 0
-        /// Reads that were answered.
+        /// Successful reads.
         public var reads = 0
-        /// Lease calls that were answered.
+        /// Successful lease requests.
         public var leaseCalls = 0
-        /// Calls that failed for certain.
+        /// Requests that definitely failed.
         public var failures = 0
-        /// Calls whose outcome the client doesn't know.
+        /// Requests with an unknown outcome.
         public var unknown = 0
-        /// Entries in the log.
+        /// Committed entries.
         public var entries = 0
-        /// Changes of users and roles that were acknowledged.
+        /// Acknowledged changes to users and roles.
         public var userChanges = 0
-        /// Calls that were refused for want of rights.
+        /// Requests that were denied for lack of permission.
         public var denials = 0
 
         mutating func add(_ other: Counts) {
@@ -74,11 +75,11 @@ public struct Oracle {
         }
     }
 
-    /// Operations that a list of a transaction may have.
+    /// The maximum number of operations in one branch of a transaction.
     private let maxOperations: Int
-    /// The members after each change of the membership, the first state included.
+    /// The member IDs of every configuration so far, including the initial one.
     private var memberships: Set<Set<UInt64>> = []
-    /// What members answered for the hash of the map, by revision and compaction.
+    /// The `HashKV` results that members have returned, by revision and compaction.
     private var hashes: [HashedState: UInt32] = [:]
 
     private struct HashedState: Hashable {
@@ -99,9 +100,9 @@ public struct Oracle {
         acknowledgedCompaction = model.compacted
     }
 
-    // MARK: - The log
+    // MARK: - Committed entries
 
-    /// An entry was committed.
+    /// Applies a committed entry to the model and records the expected response.
     mutating func committed(
         _ bytes: [UInt8], at position: LogPosition, now: Microseconds
     ) throws(Violation) {
@@ -116,7 +117,7 @@ public struct Oracle {
             }
             outcome = try model.apply(envelope, term: position.term)
         } catch {
-            throw Violation("Oracle", "entry \(position.label) can't be read: \(error)")
+            throw Violation("Oracle", "entry \(position.label) cannot be decoded: \(error)")
         }
         if envelope.kind == .configuration, let record = MembershipRecord.decode(envelope.body) {
             memberships.insert(Set(record.members.map(\.id)))
@@ -129,19 +130,25 @@ public struct Oracle {
         case .expired(let ended): for lease in ended { try leases.expired(lease, now: now) }
         case .users: users.note(model.users, at: model.revision)
         case .put, .txn, .will:
-            if breaksRule { throw Violation("Oracle", "entry \(position.label) breaks a rule") }
+            if breaksRule {
+                throw Violation("Oracle", "entry \(position.label) violates a validation rule")
+            }
         case .outdatedValidation: return
         case .deleteRange, .compacted, .failed, .nothing: break
         }
         guard let call = try call(of: envelope, position) else { return }
         guard !failedForCertain.contains(call) else {
             throw Violation(
-                "Oracle", "call \(call) failed for certain, yet is entry \(position.label)")
+                "Oracle",
+                "request \(call) definitely failed, but committed as entry \(position.label)")
         }
         guard expectations[call] == nil else {
             throw Violation(
                 "Oracle",
-                "call \(call) is entry \(position.label), and entry \(expectations[call]!.index) too"
+                """
+                request \(call) committed twice, as entries \(expectations[call]!.index) and \
+                \(position.label)
+                """
             )
         }
         expectations[call] = Expectation(
@@ -156,7 +163,7 @@ public struct Oracle {
             return Call.id(inBody: envelope.body)
         case .leaseGrant:
             guard let grant = try? LeaseGrantRequest(decoding: envelope.body) else {
-                throw Violation("Oracle", "the grant of entry \(position.label) can't be read")
+                throw Violation("Oracle", "the grant in entry \(position.label) cannot be decoded")
             }
             return CallID(grant.id)
         case .auth: return AuthEntry.decode(envelope.body)?.tokenSecret.integer(at: 0)
@@ -166,19 +173,19 @@ public struct Oracle {
         }
     }
 
-    /// A call is about to be made.
+    /// Records a request that is about to be sent.
     mutating func invoked(_ call: Call) {
         if case .grant(let lease, _) = call.request { grantedAt[lease] = call.invokedAt }
     }
 
-    // MARK: - Answers
+    // MARK: - Responses
 
-    /// Nobody waits for a call any more, whatever became of it.
+    /// Records that a request has succeeded, failed or been abandoned.
     mutating func ended(_ call: Call, now: Microseconds) {
         if case .keepAlive(let lease) = call.request { leases.renewalEnded(lease, now: now) }
     }
 
-    /// A call was answered.
+    /// Checks a successful response.
     mutating func answered(_ call: Call, _ message: [UInt8]) throws(Violation) {
         if !call.isWrite { try checkRights(call) }
         do {
@@ -218,25 +225,30 @@ public struct Oracle {
         } catch let violation as Violation {
             throw violation
         } catch {
-            throw Violation("Oracle", "the answer to \(call.summary) can't be read: \(error)")
+            throw Violation("Oracle", "the response to \(call.summary) cannot be decoded: \(error)")
         }
     }
 
-    /// A call failed.
+    /// Checks a failed request.
     mutating func failed(_ call: Call, _ failure: RequestFailure) throws(Violation) {
         switch Self.meaning(of: failure, for: call) {
         case .unknown: counts.unknown += 1
         case .nothingHappened:
             counts.failures += 1
             guard call.isWrite else { return }
-            // Either the disk of a member is full, or the map.
+            // NOSPACE means either a full disk, before the proposal, or an exceeded quota, during
+            // apply.
             if failure.error == .noSpace, case .failed(.noSpace)? = expectations[call.id]?.outcome {
                 return
             }
             if let expectation = expectations[call.id] {
                 throw Violation(
                     "Oracle",
-                    "\(call.summary) failed (\(failure.error)), yet is entry \(expectation.index)")
+                    """
+                    \(call.summary) failed (\(failure.error)), but committed as entry \
+                    \(expectation.index)
+                    """
+                )
             }
             failedForCertain.insert(call.id)
         case .refused(let error):
@@ -245,13 +257,13 @@ public struct Oracle {
         }
     }
 
-    /// Nobody will answer the call any more.
+    /// Counts a request that will never get a response.
     mutating func abandoned(_ call: Call) { counts.unknown += 1 }
 
     private enum Meaning {
         case unknown
         case nothingHappened
-        /// The map said no.
+        /// The store rejected the request.
         case refused(EtcdError)
     }
 
@@ -271,7 +283,8 @@ public struct Oracle {
         if error.isAboutRights { counts.denials += 1 }
         if call.isWrite {
             guard let expectation = expectations[call.id] else {
-                // Checked before it entered the log: only what looks wrong by itself may be refused.
+                // A write without an entry was rejected before its proposal, which only a few
+                // reasons justify.
                 guard
                     call.isRefused(with: error, maxOperations: maxOperations)
                         || isStranger(call, error) || isDeniedAttachment(call, error)
@@ -279,17 +292,22 @@ public struct Oracle {
                         || error == SimulatedValidator.rejection
                 else {
                     throw Violation(
-                        "Oracle", "\(call.summary) was refused with \(error) without an entry")
+                        "Oracle", "\(call.summary) was rejected with \(error) without an entry")
                 }
                 return
             }
             if case .failed(let expected) = expectation.outcome, expected == error { return }
             throw Violation(
                 "Oracle",
-                "\(call.summary) was refused with \(error), the model says \(expectation.outcome)")
+                """
+                \(call.summary) was rejected with \(error), but the model expects \
+                \(expectation.outcome)
+                """
+            )
         }
         if error.isAboutRights { return try checkDenial(call, error) }
-        // A read of the past is refused when that was compacted, one of the future always.
+        // A read may be rejected only if it is invalid, or if its revision is compacted or in the
+        // future.
         let wanted = call.wantedRevisions
         let isRight =
             switch error {
@@ -300,7 +318,7 @@ public struct Oracle {
             default: false
             }
         guard isRight else {
-            throw Violation("Oracle", "\(call.summary) was refused with \(error)")
+            throw Violation("Oracle", "\(call.summary) was wrongly rejected with \(error)")
         }
     }
 
@@ -309,7 +327,7 @@ public struct Oracle {
     private mutating func checkWrite(_ call: Call, _ message: [UInt8]) throws {
         counts.writes += 1
         guard let expectation = expectations[call.id] else {
-            throw Violation("Oracle", "\(call.summary) was acknowledged but isn't committed")
+            throw Violation("Oracle", "\(call.summary) was acknowledged but is not committed")
         }
         let header: Etcdserverpb_ResponseHeader
         let matches: Bool
@@ -348,13 +366,13 @@ public struct Oracle {
             acknowledgedUsers = max(acknowledgedUsers, expectation.users)
         case .failed, .outdatedValidation, .expired, .nothing:
             throw Violation(
-                "Oracle", "\(call.summary) succeeded, the model says \(expectation.outcome)")
+                "Oracle", "\(call.summary) succeeded, but the model expects \(expectation.outcome)")
         }
         guard matches, header.revision == expectation.revision else {
             throw Violation(
                 "Oracle",
                 """
-                \(call.summary) was answered at revision \(header.revision), the model says \
+                \(call.summary) returned revision \(header.revision), but the model expects \
                 \(expectation.outcome) at \(expectation.revision)
                 """)
         }
@@ -366,13 +384,14 @@ public struct Oracle {
 
     // MARK: - Reads
 
-    /// No answer but a serializable one may be older than what was known when the call was made.
+    /// Checks that a response is not older than the revisions seen before the request was sent. A
+    /// serializable read is compared only with its own session's responses from that process.
     private mutating func checkFloor(
         _ header: Etcdserverpb_ResponseHeader, _ call: Call
     ) throws(Violation) {
         guard header.revision <= model.revision else {
             throw Violation(
-                "Oracle", "\(call.summary) was answered at \(header.revision), not yet committed")
+                "Oracle", "\(call.summary) returned the uncommitted revision \(header.revision)")
         }
         let place = SessionPlace(session: call.session, member: call.member, boot: call.boot)
         let floor = call.isSerializable ? lastSeen[place] ?? 1 : call.floor
@@ -380,8 +399,8 @@ public struct Oracle {
             throw Violation(
                 "Oracle",
                 """
-                stale: \(call.summary) was answered at revision \(header.revision), \
-                \(floor) had been seen before it was made
+                stale read: \(call.summary) returned revision \(header.revision), but \
+                \(floor) had been seen before it was sent
                 """)
         }
         lastSeen[place] = max(lastSeen[place] ?? 1, header.revision)
@@ -398,7 +417,7 @@ public struct Oracle {
         response.clearHeader()
         let revision = range.revision > 0 ? range.revision : header.revision
         guard range.serializable || revision >= call.compactionFloor else {
-            throw Violation("Oracle", "\(call.summary) was answered from a compacted past")
+            throw Violation("Oracle", "\(call.summary) returned a compacted revision")
         }
         guard range.revision <= header.revision,
             response == model.range(range, at: revision)
@@ -406,8 +425,8 @@ public struct Oracle {
             throw Violation(
                 "Oracle",
                 """
-                \(call.summary) was answered at revision \(header.revision) with \
-                \(response.kvs.map { "\($0.key.count):\($0.modRevision)" }), the model says \
+                \(call.summary) returned revision \(header.revision) with \
+                \(response.kvs.map { "\($0.key.count):\($0.modRevision)" }), but the model expects \
                 \(model.range(range, at: revision).kvs.map { "\($0.key.count):\($0.modRevision)" })
                 """)
         }
@@ -423,27 +442,28 @@ public struct Oracle {
             response.withoutHeaders == expected
         else {
             throw Violation(
-                "Oracle", "\(call.summary) differs at revision \(response.header.revision)")
+                "Oracle",
+                "\(call.summary) differs from the model at revision \(response.header.revision)")
         }
     }
 
-    /// What a member lists was the membership at some time.
+    /// Checks that the listed members were the cluster's configuration at some time.
     private func checkMembers(_ listed: [Etcdserverpb_Member]) throws(Violation) {
         let ids = listed.map(\.id)
         guard memberships.isEmpty || memberships.contains(Set(ids)), Set(ids).count == ids.count
         else {
-            throw Violation("Oracle", "members \(ids) were never those of the cluster")
+            throw Violation("Oracle", "members \(ids) were never the cluster's configuration")
         }
     }
 
-    /// The same state of the map has one hash, whoever is asked.
+    /// Checks that all members return the same hash for the same revision and compaction.
     private mutating func checkHash(_ message: [UInt8], _ call: Call) throws {
         counts.reads += 1
         let response = try Etcdserverpb_HashKVResponse(serializedBytes: message)
         let revision = response.hashRevision > 0 ? response.hashRevision : response.header.revision
         let state = HashedState(revision: revision, compacted: response.compactRevision)
         guard hashes[state, default: response.hash] == response.hash else {
-            throw Violation("Oracle", "two hashes of revision \(revision)")
+            throw Violation("Oracle", "members return different hashes for revision \(revision)")
         }
         hashes[state] = response.hash
     }
@@ -456,18 +476,18 @@ public struct Oracle {
             response.keys.map(Array.init).sorted(by: { $0.lexicographicallyPrecedes($1) })
                 == model.keys(ofLease: lease)
         else {
-            throw Violation("Oracle", "lease \(lease) is reported with other keys than it has")
+            throw Violation("Oracle", "lease \(lease) is reported with the wrong keys")
         }
     }
 }
 
 extension Call {
-    /// Whether the call is content with the past.
+    /// Whether the response may be stale.
     var isSerializable: Bool {
         switch request {
         case .range(let range): range.serializable
         case .txn(let txn): txn.isSerializable
-        // Each member speaks for itself.
+        // Each member hashes its local state.
         case .hash: true
         case .put, .deleteRange, .compact, .grant, .keepAlive, .revoke, .timeToLive, .leases,
             .members, .users, .provisional, .will:
@@ -475,7 +495,7 @@ extension Call {
         }
     }
 
-    /// Whether the request can be refused with this error for what it is, whatever the map holds.
+    /// Whether the request is invalid with this error, regardless of the store's contents.
     fileprivate func isRefused(with error: EtcdError, maxOperations: Int) -> Bool {
         switch request {
         case .put(let put): put.isRefused(with: error)
@@ -485,9 +505,9 @@ extension Call {
         case .txn(let txn):
             error == .tooManyOperations && !txn.fits(within: maxOperations)
                 || txn.isRefused(with: error)
-        // Until all members know what users are.
+        // Rejected until the cluster version supports authentication.
         case .users: error == .notCapable
-        // Until all know what a will is.
+        // Rejected until the cluster version supports last wills.
         case .provisional(_, let txn), .will(_, let txn?):
             error == .notCapable || error == .tooManyOperations && !txn.fits(within: maxOperations)
                 || txn.isRefused(with: error)
@@ -496,7 +516,7 @@ extension Call {
         }
     }
 
-    /// Past revisions the call names.
+    /// The explicit revisions that the request reads.
     var wantedRevisions: [Int64] {
         switch request {
         case .range(let range): [range.revision]
@@ -510,7 +530,7 @@ extension Call {
 }
 
 extension Etcdserverpb_TxnRequest {
-    /// Whether a part of it is refused, whatever branch it stands in.
+    /// Whether any comparison or operation is invalid with this error, in either branch.
     fileprivate func isRefused(with error: EtcdError) -> Bool {
         if error == .emptyKey, compare.contains(where: \.key.isEmpty) { return true }
         return (success + failure).contains { operation in
@@ -524,7 +544,8 @@ extension Etcdserverpb_TxnRequest {
         }
     }
 
-    /// Whether its lists are short enough; what is inside may use what the longest one leaves.
+    /// Whether the transaction is within the operation limit. A nested transaction may use the
+    /// budget that the longest list leaves.
     fileprivate func fits(within budget: Int) -> Bool {
         let longest = max(compare.count, success.count, failure.count)
         return longest <= budget
@@ -546,7 +567,7 @@ extension Etcdserverpb_TxnRequest {
 }
 
 extension Etcdserverpb_TxnResponse {
-    /// The response with all headers taken out, those inside as well.
+    /// The response without its header and those of its nested responses.
     var withoutHeaders: Self {
         var plain = self
         plain.clearHeader()

@@ -1,32 +1,34 @@
 import RaftCore
 
-/// Looks for an order of a register's operations that respects real time and explains each read:
-/// the search of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993) with the memory
-/// of states seen of Lowe ("Testing for linearizability", 2017). Linearizability is local: keys are
-/// searched one by one.
+/// A linearizability checker. It searches for an order of a register's operations that respects
+/// real time and explains each read.
+///
+/// The search is that of Wing and Gong ("Testing and Verifying Concurrent Objects", 1993), with
+/// Lowe's memoization ("Testing for linearizability", 2017). Linearizability is a local property,
+/// so each key is checked separately.
 struct OrderSearch {
     enum Verdict: Equatable {
         case linearizable
         case impossible
-        /// More states than the bound; says nothing.
+        /// The search exceeded `maxSteps` without a result.
         case undecided
     }
 
-    /// States visited for one key at most.
+    /// The maximum number of search steps for one key.
     static let maxSteps = 400_000
 
     private struct Seen: Hashable {
         var done: [UInt64]
         var value: Int
     }
-    /// A call or a return in the order of time.
+    /// The invocation or the return of an operation.
     private struct Mark {
         var operation: Int
         var isCall: Bool
     }
 
     private let operations: [RegisterHistory.Operation]
-    /// Values by number; 0 is none.
+    /// The number assigned to each value. 0 means no value.
     private var numbers: [[UInt8]: Int] = [:]
     private var marks: [Mark] = []
     // A doubly linked list over `marks`, with a head at 0 and marks counted from 1.
@@ -39,7 +41,8 @@ struct OrderSearch {
             history.compactMap { operation -> [UInt8]? in
                 if case .read(let value?) = operation.action { value } else { nil }
             })
-        // A write nobody knows the outcome of, and whose value nobody saw, may as well be the last.
+        // Drop writes with an unknown outcome whose value was never read: they can always be
+        // ordered last.
         operations = history.filter { operation in
             guard operation.returned == .max, case .write(let value?) = operation.action else {
                 return true
@@ -51,7 +54,7 @@ struct OrderSearch {
             times.append((operation.invoked, true, position))
             times.append((operation.returned, false, position))
         }
-        // At the same moment a call counts before a return: the two overlap.
+        // At equal times, order invocations before returns, so that the operations overlap.
         times.sort { a, b in
             if a.time != b.time { return a.time < b.time }
             if a.isCall != b.isCall { return a.isCall }
@@ -75,7 +78,7 @@ struct OrderSearch {
 
     private func number(_ value: [UInt8]?) -> Int { value.map { numbers[$0]! } ?? 0 }
 
-    /// The value after an operation; nil when a read saw something else.
+    /// Returns the register's value after an operation, or nil if a read saw a different value.
     private func step(_ operation: Int, value: Int) -> Int? {
         switch operations[operation].action {
         case .write(let written): number(written)
@@ -122,7 +125,7 @@ struct OrderSearch {
                 mark = next[mark]
                 continue
             }
-            // An operation returned that found no place so far: take the last choice back.
+            // An operation returned before it could be linearized, so backtrack.
             guard let last = stack.popLast() else { return .impossible }
             let operation = marks[last.mark - 1].operation
             relink(returnMark[operation])

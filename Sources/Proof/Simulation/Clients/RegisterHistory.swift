@@ -4,22 +4,23 @@ import RaftCore
 import Replica
 import SwiftProtobuf
 
-/// What clients saw of single keys, as times and values: no revision is believed.
+/// The times and values of single-key operations as clients observed them, without revisions.
 ///
-/// `OrderSearch` then looks for an order in which one map could have given these answers. That is
-/// slow, and there to catch a mistake in the revisions that the quick oracle goes by. It is recorded
-/// where clients put, delete and read single keys only.
+/// `OrderSearch` checks this history for linearizability. That is slow, but catches errors in the
+/// revisions that `Oracle` relies on. The history is recorded only in runs whose clients put,
+/// delete and read single keys.
 struct RegisterHistory {
     enum Action: Equatable {
         /// Writes a value; nil deletes.
         case write([UInt8]?)
-        /// Saw a value.
+        /// Reads this value.
         case read([UInt8]?)
     }
     struct Operation: Equatable {
         var action: Action
         var invoked: Microseconds
-        /// When it was answered; `.max` when the outcome is unknown, for it may come true later.
+        /// When the response arrived, or `.max` if the outcome is unknown and the write may take
+        /// effect later.
         var returned: Microseconds
     }
 
@@ -53,7 +54,8 @@ struct RegisterHistory {
         }
     }
 
-    /// A write may come true at any time from now on; a read that wasn't answered says nothing.
+    /// Records a request without a response. A write may take effect at any later time, and a read
+    /// is dropped.
     mutating func abandoned(_ call: Call) {
         guard let operation = open.removeValue(forKey: call.id), let key = call.registerKey,
             case .write = operation.action

@@ -3,10 +3,11 @@ import KVCore
 import Replica
 import Synchronization
 
-/// Stands in for the server's value validator, with a rule language in which any value is a rule:
-/// it rejects the values whose checksum equals its own.
+/// Replaces the server's value validator. Any byte string is a rule, which rejects the values whose
+/// checksum equals its own.
 final class SimulatedValidator: Sendable {
-    static let rejection = EtcdError(code: .invalidArgument, message: "the value breaks its rule")
+    static let rejection = EtcdError(
+        code: .invalidArgument, message: "the value violates its validation rule")
 
     private let stored = Mutex<StoredRules?>(nil)
 
@@ -30,7 +31,7 @@ final class SimulatedValidator: Sendable {
         stored.withLock { $0?.rules.last { key.starts(with: $0.prefix) }?.text }
     }
 
-    /// The request to hand in again; nil if one of its values breaks its rule.
+    /// Returns the request to resubmit, or nil if one of its values violates its rule.
     func validate(_ request: ClientRequest) -> ClientRequest? {
         let isRejected: Bool = request.newValues.contains { put in
             rule(for: put.key).map { Self.rejects(put.value, rule: $0) } ?? false

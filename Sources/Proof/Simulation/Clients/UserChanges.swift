@@ -1,7 +1,8 @@
 import KVCore
 import RaftCore
 
-/// Draws changes of users and roles: first root and the beginning of all checks, then whatever comes.
+/// Generates changes to users and roles. It first creates root and enables authentication, then
+/// makes random changes.
 struct UserChanges {
     static let users = ["root", "ann", "bob", "cy"].map { [UInt8]($0.utf8) }
     private static let roles = ["app", "ops"].map { [UInt8]($0.utf8) }
@@ -17,7 +18,7 @@ struct UserChanges {
         }
         let user = random.pick(Self.users) ?? root
         let role = random.pick(Self.roles) ?? root
-        // Nobody could do anything before there is somebody with a role that allows something.
+        // Create missing users and roles first, or no request would be permitted.
         if present.users[user] == nil, random.chance(800) {
             return .addUser(user, passwordHash: [1])
         }

@@ -1,20 +1,20 @@
 import EtcdWire
 import KVCore
 
-/// Who may do what: etcd's users and roles, written down as plainly as possible. It shares no code with the
-/// ones that it is compared with.
+/// A deliberately simple model of etcd's users, roles and permissions. It shares no code with the
+/// implementation that it is compared with.
 struct UserModel {
-    /// What a call needs.
+    /// A permission that a request needs.
     enum Need {
         case user
         case root
-        /// To write any key at all.
+        /// Permission to write at least one key.
         case writer
-        /// To read or write all keys of a range.
+        /// Permission to read or write all keys of a range.
         case keys(Permission.Access, [UInt8], [UInt8])
     }
     struct User {
-        /// Who logged in before this revision has proved nothing.
+        /// Tokens issued before this auth revision are invalid.
         var loginsCountFrom: UInt64
         var roles: Set<[UInt8]> = []
     }
@@ -26,7 +26,7 @@ struct UserModel {
 
     // MARK: - Changes
 
-    /// Makes a change, or says why it isn't one.
+    /// Applies a change, or returns the error that rejects it.
     mutating func apply(_ change: AuthChange, clusterVersion: UInt32) -> EtcdError? {
         let root = AuthState.root
         switch change {
@@ -83,9 +83,9 @@ struct UserModel {
         return nil
     }
 
-    // MARK: - Rights
+    // MARK: - Permissions
 
-    /// Why a call isn't carried out; nil if it is.
+    /// Returns the error that denies a request, or nil if the request is permitted.
     func refusal(of needs: [Need], by caller: Principal?) -> EtcdError? {
         guard isEnabled else { return nil }
         guard let caller else { return .userNameEmpty }
@@ -109,7 +109,7 @@ struct UserModel {
         return isAllowed ? nil : .permissionDenied
     }
 
-    /// From a key on to before another, or to the end of all.
+    /// A half-open key range. A nil `end` means that it is unbounded.
     private struct Span {
         var start: [UInt8]
         var end: [UInt8]?
@@ -117,7 +117,7 @@ struct UserModel {
         init(_ key: [UInt8], _ rangeEnd: [UInt8]) {
             start = key
             let hasKeys = rangeEnd == [0] || key.lexicographicallyPrecedes(rangeEnd)
-            // What holds no key counts as the key where it would begin.
+            // An empty range is treated as its start key.
             end = rangeEnd.isEmpty || !hasKeys ? key + [0] : rangeEnd == [0] ? nil : rangeEnd
         }
 
@@ -127,7 +127,8 @@ struct UserModel {
         }
     }
 
-    /// If a part of it weren't allowed, that part would begin where it does, or where what is allowed ends.
+    /// Whether the allowed spans cover `wanted`. Any gap would begin at the start of `wanted` or at
+    /// the end of an allowed span, so only those keys are tested.
     private static func allow(_ wanted: Span, _ allowed: [Span]) -> Bool {
         let beginnings = [wanted.start] + allowed.compactMap(\.end).filter(wanted.holds)
         return beginnings.allSatisfy { key in allowed.contains { $0.holds(key) } }

@@ -5,8 +5,8 @@ import KVCore
 import RaftCore
 import SwiftProtobuf
 
-/// What one watch must see: every change in its range from its start on, once, in order, a revision
-/// at a time, and nothing else.
+/// Checks that a watch receives exactly the changes in its range from its start revision on: once,
+/// in order, and in whole revisions.
 ///
 /// | etcd's guarantee | Check |
 /// |---|---|
@@ -15,14 +15,14 @@ import SwiftProtobuf
 /// | Resumable | A watch starts at its revision, unless that is compacted. |
 /// | Bookmarkable | A progress notification follows its events, and never moves the client back. |
 struct WatchOracle {
-    /// What a watch asks for.
+    /// The options of a watch request.
     struct Wish {
         var key: [UInt8]
         var end: [UInt8]
         var wantsPrevious = false
-        /// Leaves out puts, or deletions.
+        /// The kinds of events to omit.
         var filters: WatchFilters = []
-        /// The id it would like to have; 0 for any.
+        /// The requested watch ID, or 0 to let the member choose.
         var id: Int64 = 0
         /// Whether the events of a revision may come in several messages.
         var takesFragments = false
@@ -42,12 +42,13 @@ struct WatchOracle {
     /// the latest response, even if an earlier one had a higher revision.
     private(set) var resumeRevision: Int64
     private let start: Int64
-    /// Who listens, and which state of users and roles was known when they asked.
+    /// The watch's user. `usersFloor` is the newest auth state that was acknowledged before the
+    /// request.
     var principal: Principal?
     var usersFloor = 0
-    /// Its client asked for the end of it.
+    /// Whether the client has requested cancellation.
     var wasGivenUp = false
-    /// The events of a message whose last fragment is still to come.
+    /// The events of the fragments received so far, until the last fragment arrives.
     private var fragments: [Mvccpb_Event] = []
 
     init(_ wish: Wish, start: Int64) {
@@ -64,10 +65,10 @@ struct WatchOracle {
         return watch
     }
 
-    /// The changes the watch is about, in the revisions from `first` to `last`.
+    /// Returns the changes in a range of revisions that match the watch.
     private func expected(_ range: ClosedRange<Int64>, _ model: Model) -> [Model.Change] {
         var found: [Model.Change] = []
-        // Nothing has changed beyond what is committed.
+        // The model has no changes beyond the committed revision.
         let last = min(range.upperBound, model.revision)
         guard range.lowerBound <= last else { return [] }
         for revision in range.lowerBound...last {
@@ -79,12 +80,12 @@ struct WatchOracle {
         return found
     }
 
-    /// What the watch shows.
+    /// The permissions that the watch needs.
     private var needs: [UserModel.Need] {
         [.keys(.read, wish.key.isEmpty ? [0] : wish.key, wish.end)]
     }
 
-    /// Whether the watch may be refused, or end, for this reason.
+    /// Whether the watch may be rejected or cancelled with this reason.
     func mayBeDenied(_ reason: String, since first: Int, _ users: UserHistory) -> Bool {
         guard let error = EtcdError(watchReason: reason) else { return false }
         return users.refused(needs, to: principal, with: error, since: first)
@@ -92,7 +93,7 @@ struct WatchOracle {
 
     private func checkRights(since first: Int, _ users: UserHistory) throws(Violation) {
         guard users.allowed(needs, to: principal, since: first) else {
-            throw Violation("WatchOracle", "somebody watches what they may not see")
+            throw Violation("WatchOracle", "a user watches keys without permission")
         }
     }
 
@@ -101,7 +102,7 @@ struct WatchOracle {
     ) throws(Violation) {
         let revision = response.header.revision
         guard revision <= model.revision else {
-            throw Violation("WatchOracle", "a response of the uncommitted revision \(revision)")
+            throw Violation("WatchOracle", "a response has the uncommitted revision \(revision)")
         }
         if response.created {
             // The Go client resumes at the header's revision here, not after it.
@@ -118,7 +119,7 @@ struct WatchOracle {
             return
         }
         guard let first = next else {
-            throw Violation("WatchOracle", "events before the watch was created")
+            throw Violation("WatchOracle", "events arrived before the watch was created")
         }
         guard !response.events.isEmpty else {
             try noteProgress(revision, model)
@@ -127,7 +128,8 @@ struct WatchOracle {
         fragments += response.events
         guard !response.fragment else {
             guard wish.takesFragments else {
-                throw Violation("WatchOracle", "a fragment for a watch that takes none")
+                throw Violation(
+                    "WatchOracle", "a fragment arrived for a watch that does not allow fragments")
             }
             return
         }
@@ -136,33 +138,41 @@ struct WatchOracle {
         let last = events.map(\.kv.modRevision).max()!
         guard first <= last else {
             throw Violation(
-                "WatchOracle", "events of revision \(last), those before \(first) were sent already"
+                "WatchOracle", "events of revision \(last) arrived when revision \(first) was next"
             )
         }
         let oldest: Int64 = events[0].kv.modRevision
         guard oldest > newestReceived else {
             throw Violation(
                 "WatchOracle",
-                "events of revision \(oldest) after the client had reached \(newestReceived)")
+                """
+                events of revision \(oldest) arrived after the client had reached \
+                \(newestReceived)
+                """
+            )
         }
         guard last <= revision else {
-            throw Violation("WatchOracle", "events of revision \(last) in a header of \(revision)")
+            throw Violation(
+                "WatchOracle", "events of revision \(last) have a header with revision \(revision)")
         }
         try compare(events, with: expected(first...last, model), model: model)
-        // Who has lost the right may have had it back since.
+        // A user may have lost the permission and regained it since.
         try checkRights(since: users.number(at: last), users)
         (next, resumeRevision, newestReceived) = (last + 1, last + 1, last)
     }
 
-    /// Everything up to a revision was sent, says the member.
+    /// Checks a progress notification, which claims that all events up to `revision` were sent.
     mutating func noteProgress(_ revision: Int64, _ model: Model) throws(Violation) {
         guard fragments.isEmpty else {
-            throw Violation("WatchOracle", "a progress notice between two fragments")
+            throw Violation("WatchOracle", "a progress notification arrived between two fragments")
         }
         guard revision + 1 >= resumeRevision, revision <= model.revision else {
             throw Violation(
                 "WatchOracle",
-                "a progress notification of \(revision) for a client that resumes at \(resumeRevision)"
+                """
+                progress notification \(revision) arrived for a client that resumes at \
+                \(resumeRevision)
+                """
             )
         }
         (resumeRevision, newestReceived) = (revision + 1, revision)
@@ -172,7 +182,7 @@ struct WatchOracle {
             throw Violation(
                 "WatchOracle",
                 """
-                a progress notice of \(revision) overtook the event of revision \
+                progress notification \(revision) overtook the event of revision \
                 \(missing[0].version.mod)
                 """)
         }
@@ -184,7 +194,7 @@ struct WatchOracle {
     ) throws(Violation) {
         guard response.compactRevision > 0 else {
             guard wasGivenUp || mayBeDenied(response.cancelReason, since: 0, users) else {
-                throw Violation("WatchOracle", "cancelled without a reason")
+                throw Violation("WatchOracle", "a watch was cancelled without a reason")
             }
             return
         }
@@ -194,7 +204,7 @@ struct WatchOracle {
             throw Violation(
                 "WatchOracle",
                 """
-                cancelled for the compaction of \(response.compactRevision), but \
+                a watch was cancelled for compaction \(response.compactRevision), but \
                 \(next ?? 0) is next and \(model.compacted) is compacted
                 """)
         }
@@ -205,7 +215,7 @@ struct WatchOracle {
     ) throws(Violation) {
         for (position, event) in events.enumerated() {
             guard position < expected.count else {
-                throw Violation("WatchOracle", "an event too many: \(Self.label(event))")
+                throw Violation("WatchOracle", "unexpected event: \(Self.label(event))")
             }
             let change = expected[position]
             let matches =
@@ -216,10 +226,10 @@ struct WatchOracle {
                     "WatchOracle",
                     """
                     got \(Self.label(event)) where revision \(change.version.mod) of \
-                    \(String(decoding: change.version.key, as: UTF8.self)) comes next
+                    \(String(decoding: change.version.key, as: UTF8.self)) was expected
                     """)
             }
-            // What was compacted away may be missing.
+            // The previous value may be missing if it was compacted.
             let isCompacted = change.version.mod - 1 <= model.compacted
             if event.hasPrevKv {
                 guard wish.wantsPrevious, event.prevKv == change.previous?.message else {
@@ -238,7 +248,7 @@ struct WatchOracle {
         }
     }
 
-    /// At the end nothing is owed.
+    /// Checks at the end of a run that the watch has received every event.
     func checkComplete(_ model: Model, _ users: UserHistory = UserHistory()) throws(Violation) {
         guard !isCancelled else { return }
         try checkRights(since: users.newest, users)
@@ -247,7 +257,10 @@ struct WatchOracle {
         guard missing.isEmpty else {
             throw Violation(
                 "WatchOracle",
-                "\(missing.count) events never came, the first of revision \(missing[0].version.mod)"
+                """
+                \(missing.count) events never arrived, starting at revision \
+                \(missing[0].version.mod)
+                """
             )
         }
     }

@@ -2,24 +2,24 @@ import EtcdMessages
 import EtcdWire
 import RaftCore
 
-/// What a client's stream must see, with all the watches on it.
+/// Checks the responses on a watch stream, for all of its watches.
 struct WatchStreamOracle {
-    /// Asked for, in order, and not created yet.
+    /// The watches that were requested but not yet created, in request order.
     private var requested: [WatchOracle] = []
     private(set) var watches: [Int64: WatchOracle] = [:]
 
-    /// Watches that go on, or will.
+    /// The active and the requested watches.
     var living: [WatchOracle] {
         watches.keys.sorted().map { watches[$0]! }.filter { !$0.isCancelled } + requested
     }
 
-    /// Whether a watch that goes on has this id.
+    /// Whether an active watch has this ID.
     private func isTaken(_ id: Int64) -> Bool { !(watches[id]?.isCancelled ?? true) }
 
-    /// A watch was asked for.
+    /// Records a create request.
     mutating func asked(for watch: WatchOracle) { requested.append(watch) }
 
-    /// The end of a watch was asked for.
+    /// Records a cancel request.
     mutating func gaveUp(_ id: Int64) { watches[id]?.wasGivenUp = true }
 
     mutating func received(
@@ -27,7 +27,7 @@ struct WatchStreamOracle {
     ) throws(Violation) {
         if response.created {
             guard !requested.isEmpty else {
-                throw Violation("WatchOracle", "a watch was created that nobody asked for")
+                throw Violation("WatchOracle", "a watch was created without a request")
             }
             var watch = requested.removeFirst()
             guard response.watchID >= 0 else {
@@ -36,23 +36,24 @@ struct WatchStreamOracle {
                     || response.cancelReason == EtcdError.noLeader.watchReason
                 guard response.canceled, isDenied || watch.wish.isEmpty || isTaken(watch.wish.id)
                 else {
-                    throw Violation("WatchOracle", "a watch was refused without a reason")
+                    throw Violation("WatchOracle", "a watch was rejected without a reason")
                 }
                 return
             }
             guard watch.wish.id == 0 || watch.wish.id == response.watchID, !watch.wish.isEmpty
             else {
                 throw Violation(
-                    "WatchOracle", "watch \(response.watchID) should be \(watch.wish.id), or none")
+                    "WatchOracle",
+                    "watch \(response.watchID) should have ID \(watch.wish.id) or be rejected")
             }
             try watch.received(response, model: model, users: users)
             guard !isTaken(response.watchID) else {
-                throw Violation("WatchOracle", "two watches have the id \(response.watchID)")
+                throw Violation("WatchOracle", "two watches have the ID \(response.watchID)")
             }
             watches[response.watchID] = watch
             return
         }
-        // An answer to a question about the whole stream.
+        // This is the response to a progress request, which covers the whole stream.
         if response.watchID == -1, !response.canceled, response.events.isEmpty {
             for id in watches.keys.sorted() where !watches[id]!.isCancelled {
                 try watches[id]!.noteProgress(response.header.revision, model)
@@ -65,7 +66,7 @@ struct WatchStreamOracle {
         try watches[response.watchID]!.received(response, model: model, users: users)
     }
 
-    /// At the end nothing is owed.
+    /// Checks at the end of a run that every watch has received every event.
     func checkComplete(_ model: Model, _ users: UserHistory = UserHistory()) throws(Violation) {
         for watch in living { try watch.checkComplete(model, users) }
     }

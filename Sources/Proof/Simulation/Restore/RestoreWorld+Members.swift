@@ -3,7 +3,8 @@ import KVCore
 import RaftCore
 import Replica
 
-/// What kvserver does around a replica: starting, joining, exchanging records, carrying out effects.
+/// The work that kvserver does around a replica: starting, joining, exchanging restore records and
+/// executing effects.
 extension RestoreWorld {
     func start(_ machine: Machine) throws {
         machine.isUp = true
@@ -16,7 +17,9 @@ extension RestoreWorld {
             identity = nil
         }
         guard let identity else { return survey(from: machine, previous: record) }
-        guard let record else { throw Violation("RestoreSafety", "a directory has no record") }
+        guard let record else {
+            throw Violation("RestoreSafety", "a data directory has no restore record")
+        }
         tell(machine, "starts in cluster \(identity.clusterID)")
         if !record.isFounder { check.follows(identity.clusterID, at: machine.position) }
         var recovered = try RecoveredReplica.open(

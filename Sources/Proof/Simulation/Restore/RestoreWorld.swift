@@ -6,10 +6,10 @@ import Replica
 
 /// A simulation run in which an operator restores a backup on several members.
 ///
-/// `World` follows one log, while here each restored directory begins a cluster of its own. Replicas,
-/// restore sessions and their files are the production code. Members start at different times, lose
-/// power and are partitioned while clients write; then all faults end. In some runs, initial members
-/// still serve the cluster that the backup was taken from.
+/// `World` tracks a single log, whereas here each restored directory starts its own cluster.
+/// Replicas, restore sessions and their files are the production code. Members start at different
+/// times, lose power and are partitioned while clients write; then all faults end. In some runs,
+/// initial members still serve the cluster that the backup was taken from.
 final class RestoreWorld {
     final class Process {
         var replica: Replica
@@ -27,11 +27,11 @@ final class RestoreWorld {
         let position: Int
         var disk: SimulatedDisk
         var isUp = false
-        /// Changes at each start and crash, which cancels what was scheduled for the machine.
+        /// Changes at each start and crash, which cancels the events scheduled for the machine.
         var boot: UInt64 = 0
         /// Nil while the machine is down or has no directory.
         var process: Process?
-        /// Whether it still serves the source cluster, of which only the id is simulated.
+        /// Whether the machine still serves the source cluster, of which only the ID is simulated.
         var servesSource: Bool = false
 
         init(position: Int, disk: SimulatedDisk) { (self.position, self.disk) = (position, disk) }
@@ -49,7 +49,7 @@ final class RestoreWorld {
     private(set) var machines: [Machine] = []
     private let seed: UInt64
     private var queue = EventQueue<() throws -> Void>()
-    /// Until when each machine cannot reach each other one.
+    /// For each pair of machines, the time until which the first cannot reach the second.
     private var cutUntil: [[Microseconds]] = []
     private var longestDelay: Microseconds
     private let writePermille: UInt64
@@ -151,7 +151,7 @@ final class RestoreWorld {
         for machine in machines { machine.disk.endPowerFailure() }
     }
 
-    /// Member ids are the cluster id plus the machine's position.
+    /// A member's ID is the cluster ID plus the machine's position.
     static let clusterIDStep: UInt64 = 16
     static let sourceClusterID: UInt64 = 100 * clusterIDStep
 

@@ -1,29 +1,29 @@
 import RaftCore
 import Replica
 
-/// Power lost at every disk call of scripted scenarios, with every tear of that call: no luck of the
-/// draw decides what is tried.
+/// Cuts power at every disk call of scripted scenarios, with several kinds of torn write each. The
+/// coverage is exhaustive rather than random.
 public struct CrashPoints: Sendable {
-    /// A scenario in which only the one loss of power happens.
+    /// A scenario whose only fault is the power failure.
     struct Script: Sendable {
         var name: String
         var scenario: Scenario
         /// The member that loses power.
         var member: Int
-        /// Whether calls that fail are tried as well.
+        /// Whether to also test a failed disk call before the power failure.
         var failsCalls = false
     }
 
-    /// One place and tear.
+    /// One crash point: a disk call and how it is torn.
     struct Point: Sendable {
         var script: Script
         var call: Int
         var tear: SimulatedDisk.Tear
-        /// A call before that one, which fails.
+        /// An earlier disk call that fails.
         var failedCall: Int?
     }
 
-    /// What remains of the call and of everything unsynced.
+    /// The combinations of how much of the call completes and what happens to unsynced data.
     static let tears: [SimulatedDisk.Tear] = [
         .init(eighths: 0, fate: .dropped), .init(eighths: 3, fate: .kept),
         .init(eighths: 5, fate: .garbled), .init(eighths: 8, fate: .dropped),
@@ -32,7 +32,7 @@ public struct CrashPoints: Sendable {
 
     private let points: [Point]
 
-    /// All points, found by running each script once without a loss.
+    /// Enumerates all points by running each script once without a power failure.
     public init() {
         points = Self.scripts.flatMap { script in
             let calls = World(seed: Self.seed, scenario: script.scenario).run()
@@ -44,7 +44,8 @@ public struct CrashPoints: Sendable {
         }
     }
 
-    /// The power fails some calls after one that failed, whose pages are marked clean.
+    /// Returns points at which power fails a few calls after a failed call, whose pages were marked
+    /// clean.
     private static func afterFailure(of call: Int, _ script: Script) -> [Point] {
         [1, 3, 5, 8, 13, 21].map { later in
             Point(
@@ -53,7 +54,7 @@ public struct CrashPoints: Sendable {
         }
     }
 
-    /// How many there are.
+    /// The number of crash points.
     public var count: Int { points.count }
 
     /// The scripts' names with their number of points.
@@ -63,7 +64,7 @@ public struct CrashPoints: Sendable {
         }
     }
 
-    /// What happens at a point, in words.
+    /// Returns a description of a crash point.
     public func label(_ number: Int) -> String {
         let point = points[number]
         let failed = point.failedCall.map { "disk call \($0) fails, later " } ?? ""
@@ -89,17 +90,18 @@ public struct CrashPoints: Sendable {
     private static let seed: UInt64 = 1
 
     private static let scripts: [Script] = [
-        Script(name: "one member", scenario: calm(members: 1), member: 0, failsCalls: true),
+        Script(name: "a single member", scenario: calm(members: 1), member: 0, failsCalls: true),
         Script(name: "the leader of three", scenario: calm(members: 3), member: 0),
         Script(name: "a follower of three", scenario: calm(members: 3), member: 2),
         Script(
-            name: "a follower that is sent snapshots", scenario: lagging, member: 2,
+            name: "a follower that receives snapshots", scenario: lagging, member: 2,
             failsCalls: true),
-        Script(name: "a change of members", scenario: changing, member: 0),
-        Script(name: "one member on a disk that fills up", scenario: filling, member: 0),
+        Script(name: "a membership change", scenario: changing, member: 0),
+        Script(name: "a single member whose disk fills up", scenario: filling, member: 0),
     ]
 
-    /// Nothing goes wrong; segments and snapshots are so small that all paths are taken.
+    /// Returns a scenario without faults, with segments and snapshots so small that every code path
+    /// runs.
     private static func calm(members: Int) -> Scenario {
         var scenario = Scenario()
         scenario.members = members

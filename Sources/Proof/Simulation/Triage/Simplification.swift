@@ -1,7 +1,7 @@
 import KVCore
 import RaftCore
 
-/// A way to make a scenario simpler without changing what its seed draws otherwise.
+/// A way to simplify a scenario without changing the other values drawn from its seed.
 public enum Simplification: String, CaseIterable, Sendable {
     /// No frame is lost.
     case loss
@@ -15,31 +15,31 @@ public enum Simplification: String, CaseIterable, Sendable {
     case crashes
     /// No process pauses.
     case pauses
-    /// The membership stays as it is.
+    /// The membership does not change.
     case membership
-    /// Nobody is asked to hand over leadership.
+    /// No leadership transfer is requested.
     case transfers
-    /// All clocks are right.
+    /// No clock drifts.
     case drift
     /// No clock jumps.
     case jumps
-    /// No blow waits for its moment.
+    /// No targeted fault is injected.
     case ambushes
-    /// All kinds of frame fare alike.
+    /// No frame type is less reliable than the others.
     case fickleKinds
     /// All disks are equally fast.
     case slowDisk
-    /// Snapshots arrive, and go, as fast as elsewhere.
+    /// Snapshots are transferred and deleted at the default speed.
     case slowSnapshots
-    /// No answer is held back.
+    /// No response to a leader is held back.
     case heldAnswers
-    /// Numbers begin at nought.
+    /// Terms, indexes and revisions start at their usual initial values.
     case largeNumbers
     /// There is no quota.
     case quota
-    /// Nothing is restored in the end.
+    /// The run does not end with a restore.
     case disaster
-    /// The leader isn't removed in the end.
+    /// The run does not end with the leader's removal.
     case removal
     /// No disk call fails.
     case diskFailures
@@ -47,15 +47,15 @@ public enum Simplification: String, CaseIterable, Sendable {
     case fullDisks
     /// No disk stalls.
     case stalls
-    /// Nothing rots.
+    /// No synced sector is corrupted.
     case rot
     /// No snapshot is taken.
     case snapshots
-    /// Nobody watches.
+    /// No client watches.
     case watches
-    /// Only half of the clients.
+    /// The number of clients is halved.
     case clients
-    /// Only half of the calls.
+    /// The request rate is halved.
     case calls
 
     func apply(to scenario: inout Scenario) {
@@ -101,9 +101,9 @@ public enum Simplification: String, CaseIterable, Sendable {
 }
 
 extension Scenario {
-    /// The scenario of a seed, made simpler.
+    /// Creates the scenario of a seed and simplifies it.
     ///
-    /// - Parameter faultMicroseconds: how long faults go on; nil for as long as the seed says.
+    /// - Parameter faultMicroseconds: The duration of the fault phase, or nil for the seed's own.
     public init(
         seed: UInt64, without simplifications: [Simplification], faultMicroseconds: UInt64? = nil
     ) {

@@ -1,60 +1,63 @@
 import RaftCore
 import Replica
 
-/// A blow that waits for its moment. Nothing in it is unreal: what chance would bring about once in
-/// a thousand worlds, it brings about in one of ten.
+/// A fault that is injected when a member reaches a vulnerable state. Each could happen by chance
+/// in one run in a thousand; targeting makes it happen in one in ten.
 struct Ambush: Sendable {
-    /// When a member is easily hurt.
+    /// A vulnerable state that triggers a fault.
     enum Moment: Sendable {
-        /// A leader put a change of the membership into its log, and nobody else has it.
+        /// A leader has appended a membership change that no other member has yet.
         case changesMembership
-        /// A member became leader.
+        /// A member has become the leader.
         case begins
-        /// A member cut back its log.
+        /// A member has truncated its log.
         case truncates
-        /// A leader told another member to take over.
+        /// A leader has sent `timeoutNow` to transfer its leadership.
         case handsOver
-        /// What is left of the leases' times was committed.
+        /// A lease checkpoint has committed.
         case recordsLeases
-        /// A member has a snapshot of entries that its own log has yet to sync: others committed them.
+        /// A member has a snapshot of entries that others have committed but its own log has not
+        /// synced.
         case outrunsItsLog
-        /// A leader begins to send a member its snapshot.
+        /// A leader starts to send a snapshot.
         case sendsSnapshot
-        /// A member is about to give a snapshot that it wrote its name.
+        /// A member is about to rename a snapshot that it has written.
         case namesSnapshot
-        /// A member wrote the first batch of a segment, and is about to sync it.
+        /// A member has written the first batch of a segment, and is about to sync it.
         case beginsSegment
     }
-    /// What is done to the member.
+    /// The fault that is injected into the member.
     enum Blow: Sendable {
-        /// Nothing it sends from now on arrives, nor does anything reach it.
+        /// The member is partitioned from all others.
         case cutOff
-        /// The same while clients call it.
+        /// The member is partitioned while clients send it requests.
         case cutOffWithCallers
-        /// It and one other are cut off from the rest.
+        /// The member and one peer are partitioned from the rest.
         case cutOffWithCompanion
-        /// All voters are cut off from it, and learners aren't.
+        /// The member is partitioned from the voters, but not from the learners.
         case leftWithLearners
-        /// Its process or its machine fails a moment later.
+        /// The member is killed or loses power shortly afterwards.
         case fell
-        /// An operator wants the membership changed.
+        /// An operator requests a membership change.
         case changeMembership
-        /// It is asked to hand over.
+        /// The member is asked to transfer its leadership.
         case handOver
-        /// Its order to take over comes late, and nothing else until then.
+        /// The member's `timeoutNow` message arrives late, and nothing else from it arrives until
+        /// then.
         case orderIsLate
-        /// Its process is killed, and its machine loses power when it has just started again.
+        /// The member is killed, and loses power just after restarting.
         case killedThenLosesPower
-        /// The last snapshot that a leader sent it arrives once more: the sender missed the answer.
+        /// The last snapshot that the member received arrives again, because the sender missed the
+        /// acknowledgement.
         case snapshotComesAgain
-        /// Its disk fails a sync, and keeps nothing of what that was about.
+        /// A sync fails, and none of its data becomes durable.
         case syncFails
-        /// The same for every sync of that segment: what is said again there is lost again. When it
-        /// has gone on to the next one, the power fails.
+        /// Every sync of the segment fails, so rewritten data is lost too. Power fails once the
+        /// member has moved to the next segment.
         case syncsKeepFailing
-        /// Its machine loses power now.
+        /// The member loses power immediately.
         case losesPower
-        /// Its directory is as it once was.
+        /// The member's data directory is rolled back to an older copy.
         case directoryGoesBack
     }
     var moment: Moment
@@ -70,7 +73,7 @@ struct Ambush: Sendable {
         Ambush(moment: .handsOver, blow: .cutOffWithCompanion),
         Ambush(moment: .handsOver, blow: .orderIsLate),
     ]
-    /// Those that strike a disk between two states.
+    /// The faults that interrupt a disk between two consistent states.
     static let ofDisks = [
         Ambush(moment: .outrunsItsLog, blow: .killedThenLosesPower),
         Ambush(moment: .outrunsItsLog, blow: .snapshotComesAgain),
@@ -81,7 +84,7 @@ struct Ambush: Sendable {
     ]
 }
 
-/// Knows the moments of all members.
+/// Detects the vulnerable states of all members and selects the faults to inject.
 struct Lookout {
     private struct Seen {
         var boot: UInt64 = 0
@@ -92,7 +95,7 @@ struct Lookout {
         var snapshot: LogIndex = 0
     }
     private var seen: [MemberID: Seen] = [:]
-    /// No blow falls before this.
+    /// No fault is injected before this time.
     private var restsUntil: Microseconds = 0
     private let pause: Microseconds
     private let ambushes: [Ambush]
@@ -108,7 +111,7 @@ struct Lookout {
 
     var isIdle: Bool { ambushes.isEmpty }
 
-    /// The blows that fall on a member after an event of its.
+    /// Returns the faults triggered by the event that a member has just handled.
     mutating func blows(on member: borrowing Replica, now: Microseconds) -> [Ambush.Blow] {
         let before = seen[member.id] ?? Seen()
         let after = Seen(
@@ -130,7 +133,7 @@ struct Lookout {
         return []
     }
 
-    /// The blows that fall at a moment.
+    /// Returns the faults for a trigger, and starts the pause before the next ones.
     mutating func blows(at moment: Ambush.Moment, now: Microseconds) -> [Ambush.Blow] {
         guard now >= restsUntil else { return [] }
         let due = ambushes.filter { $0.moment == moment }.map(\.blow)
@@ -140,7 +143,7 @@ struct Lookout {
 }
 
 extension Ambush.Blow {
-    /// Whether it harms nobody by itself, so that the next may follow at once.
+    /// Whether the fault is harmless by itself, so that the next one may follow immediately.
     fileprivate var isGentle: Bool {
         switch self {
         case .changeMembership, .snapshotComesAgain: true
@@ -150,13 +153,15 @@ extension Ambush.Blow {
 }
 
 extension World {
-    /// After an event of a member, and before anything it wants done is.
+    /// Injects targeted faults after a member has handled an event, before its effects are
+    /// executed.
     func springAmbushes(on member: Member) {
         guard !lookout.isIdle, phase == .faults, let process = member.process else { return }
         for blow in lookout.blows(on: process.replica, now: now) { strike(member, blow) }
     }
 
-    /// At a moment that another subsystem noticed. Returns whether a blow is about to fall.
+    /// Schedules the faults for a trigger that another subsystem has detected. Returns whether
+    /// there are any.
     @discardableResult
     func springAmbushes(at moment: Ambush.Moment, on member: Member?) -> Bool {
         guard !lookout.isIdle, phase == .faults, let member else { return false }
@@ -167,7 +172,7 @@ extension World {
         return !blows.isEmpty
     }
 
-    /// A member began a segment: whether the sync of it fails.
+    /// Decides whether the first sync of a member's new segment fails.
     func springAmbush(onSegment file: String, of member: Member) {
         guard !lookout.isIdle, phase == .faults, member.isRunning else { return }
         if member.badSegment != nil {
@@ -182,8 +187,8 @@ extension World {
         }
     }
 
-    /// A leader orders another member to take over: how late the order is, if that is a moment for
-    /// it to be. The leader takes writes again once it has given up waiting.
+    /// Returns the delay of a leader's `timeoutNow` message, or nil if it is not delayed. The delay
+    /// is long enough for the leader to abandon the transfer and accept writes again.
     func delayOfOrder(from member: Member, to receiver: Int) -> Microseconds? {
         guard !lookout.isIdle, phase == .faults else { return nil }
         var delay: Microseconds?
@@ -246,7 +251,7 @@ extension World {
         case .losesPower: losePower(member)
         case .snapshotComesAgain: receiveAgain(member)
         case .directoryGoesBack: bringBackCopy(of: member)
-        // The order itself is put off, a sync fails: nothing befalls the member now.
+        // These take effect when the message is sent or the sync runs.
         case .orderIsLate, .syncFails, .syncsKeepFailing: break
         }
     }

@@ -1,8 +1,8 @@
 import RaftCore
 
-/// What will happen, by time; of two things at the same time the one that was scheduled first.
+/// A priority queue of events, ordered by time and then by scheduling order.
 struct EventQueue<Event> {
-    /// Events are large: the heap moves their places about, and they stay where they are.
+    /// A heap element. Events are large, so the heap holds only their indexes in `events`.
     private struct Item {
         var time: Microseconds
         var order: UInt64
@@ -55,7 +55,7 @@ struct EventQueue<Event> {
         }
         freePlaces.append(first.place)
         guard let event = events[first.place].take() else {
-            preconditionFailure("an event has its place until its turn comes")
+            preconditionFailure("a queued event must stay in its slot until it is removed")
         }
         return (first.time, event)
     }

@@ -3,7 +3,7 @@ import KVCore
 import RaftCore
 import Replica
 
-/// What can befall the world.
+/// The kinds of randomly timed faults.
 enum FaultKind: CaseIterable {
     case crash
     case pause
@@ -25,7 +25,7 @@ enum FaultKind: CaseIterable {
     case purge
 }
 
-/// When faults strike.
+/// Draws the times of faults.
 struct Faults {
     private let scenario: Scenario
     var random: RandomStream
@@ -35,7 +35,7 @@ struct Faults {
         self.random = random
     }
 
-    /// The time until the next fault of a kind; nil when there is none of it here.
+    /// Returns the time until the next fault of a kind, or nil if the scenario has none.
     mutating func delay(_ kind: FaultKind) -> Microseconds? {
         let mean: Microseconds
         switch kind {
@@ -100,26 +100,26 @@ extension World {
                 let ahead = faults.random.draw(UInt64(1_000)...5_000_000)
                 tell("n\(member.id)'s clock jumps ahead by \(ahead / 1_000) ms")
                 member.clock.jump(ahead: ahead, now: now)
-                // Timers count from the clock that was; let the member look at it now.
+                // The timer was scheduled before the jump, so fire it now.
                 deliver(.timer, to: member)
             }
         case .fullDisk:
             if let member = faults.random.pick(runningMembers) {
-                tell("n\(member.id)'s disk takes no write")
+                tell("n\(member.id)'s disk rejects all writes")
                 member.disk.isFull = true
             }
         }
         scheduleFault(kind)
     }
 
-    /// Something else takes the room on a disk, or on all of them: they may be one.
+    /// Fills one member's disk, or all of them, as if they shared one file system.
     private func fillDisks() {
         let isOneDisk = faults.random.chance(300)
         let victims = isOneDisk ? members : faults.random.pick(members).map { [$0] } ?? []
         let left = faults.random.draw(0...scenario.settings.log.segmentByteCount)
         let duration = faults.random.draw(UInt64(500_000)...15_000_000)
         for member in victims {
-            tell("n\(member.id)'s disk has room for \(left) bytes more")
+            tell("n\(member.id)'s disk has only \(left) bytes free")
             member.disk.capacity = member.disk.usedBytes + left
             schedule(.roomMade(member: member.position), in: duration)
         }
@@ -127,7 +127,7 @@ extension World {
 
     func makeRoom(_ member: Member) {
         guard phase == .faults else { return }
-        tell("n\(member.id)'s disk has room again")
+        tell("n\(member.id)'s disk has free space again")
         member.disk.capacity = .max
     }
 
@@ -165,7 +165,7 @@ extension World {
         schedule(.start(member: member.position), in: delay)
     }
 
-    /// Destroys something on a member's disk, where a quorum keeps it whole.
+    /// Corrupts a sector on a member's disk, provided that a quorum stays intact.
     private func rot(_ member: Member) {
         let damaged = members.count { $0.isDamaged }
         guard scenario.machine.membershipEveryMicroseconds == 0, !member.isDamaged,
@@ -173,13 +173,14 @@ extension World {
             faults.random.chance(500),
             let files = try? member.disk.list(), let any = faults.random.pick(files)
         else { return }
-        // What a log's newest header is taken for decides about all behind it.
+        // Favour the newest segment's header, because it determines how all later data is read.
         let hitsHeader = faults.random.chance(250) && files.contains(member.lastBatch.file)
         let file = hitsHeader ? member.lastBatch.file : any
         guard let size = try? member.disk.byteCount(of: file), size > 0
         else { return }
-        // Rot in the last batch can't be told from a torn write until the next one, or the marker of
-        // an idle log, is behind it. If the crash tore the newest batch, the last is the one before.
+        // Spare the last batch: its corruption is indistinguishable from a torn write until another
+        // batch or an idle marker follows. If the crash tore the newest batch, spare the previous
+        // one too.
         let last = member.lastBatch
         let found = try? member.disk.read(
             last.file, offset: last.offset, byteCount: last.bytes.count)
@@ -190,13 +191,14 @@ extension World {
         let near = faults.random.chance(700) ? 8 : sectors
         let sector = hitsHeader ? 0 : faults.random.index(min(sectors, near))
         member.isDamaged = true
-        tell("sector \(sector) of n\(member.id)'s \(file) rots")
+        tell("sector \(sector) of n\(member.id)'s \(file) is corrupted")
         member.disk.rot(file, sector: sector)
     }
 
-    /// Whether a majority of these voters has undamaged disks, so that a run can end with it healed.
+    /// Whether a majority of these voters has intact disks, so that the run can end with a healed
+    /// majority.
     ///
-    /// - Parameter victim: counts as damaged.
+    /// - Parameter victim: A member to treat as corrupted.
     private func isMajorityWhole(of voters: [MemberID], without victim: Member? = nil) -> Bool {
         let whole: Int = voters.count {
             let voter = members[Int($0) - 1]
@@ -205,8 +207,8 @@ extension World {
         return whole > voters.count / 2
     }
 
-    /// Whether enough disks are left in every configuration that somebody goes by: some members may have been
-    /// removed. A member that is down may be the only one that knows.
+    /// Whether every configuration in use keeps an intact majority. Configurations differ after a
+    /// removal, and a member that is down may be the only one with the newest.
     func isMajorityWhole(without victim: Member) -> Bool {
         members.filter { $0 !== victim && !$0.condition.isHalted }.allSatisfy { member in
             let known = member.process?.replica.configuration ?? configurations[member.id]
@@ -226,19 +228,20 @@ extension World {
     private func strikeLink() {
         guard members.count > 1 else { return }
         let pair = faults.random.shuffled(Array(members.indices)).prefix(2)
-        // A leader that is cut off goes on taking writes that the others will replace.
+        // Favour the leader: once partitioned, it keeps accepting writes that its successor will
+        // overwrite.
         let prefersLeader = faults.random.chance(400)
         let a = prefersLeader ? leadingMember?.position ?? pair[0] : pair[0]
         let b = pair[1] == a ? pair[0] : pair[1]
         let duration = faults.random.draw(UInt64(50_000)...6_000_000)
         switch faults.random.index(5) {
         case 0:
-            tell("the connection of n\(a + 1) and n\(b + 1) is reset")
+            tell("the connection between n\(a + 1) and n\(b + 1) is reset")
             reset(a, b)
         case 1: cut([a], from: [b], bothWays: true, for: duration)
         case 2:
             cut([a], from: [b], bothWays: false, for: duration)
-            // Answers that were lost for a while aren't made up for by a new connection.
+            // Sometimes reconnect afterwards. A new connection does not resend the lost responses.
             if faults.random.chance(500) { schedule(.reset(a, b), in: duration) }
         case 3: cut([a], from: members.indices.filter { $0 != a }, bothWays: true, for: duration)
         default:
@@ -250,13 +253,13 @@ extension World {
         }
     }
 
-    /// Clients call the leader, a follower hears of it, and its answers are lost; so is what the
-    /// leader says next. In the end they connect anew.
+    /// Sends a burst of requests to the leader. One follower receives the entries, but its
+    /// responses and the leader's later messages are lost. Then the two reconnect.
     private func loseAnswers() {
         guard let leader = leadingMember,
             let follower = faults.random.pick(members.indices.filter { $0 != leader.position })
         else { return }
-        // The leader has a snapshot of part of the burst by then.
+        // Keep the link cut for long enough that the leader can snapshot part of the burst.
         let arrival = 2 * scenario.network.maxDelayMicroseconds
         let end =
             arrival + faults.random.draw(0...2 * scenario.disk.snapshotMicroseconds.upperBound)
@@ -266,21 +269,21 @@ extension World {
         everybodyCalls(leader, share: 1)
     }
 
-    /// A leader is cut off when some of what clients gave it has arrived elsewhere, and is given more:
-    /// part of what it doesn't know to be committed will stand, and part of it won't. Its links
-    /// are new when it comes back. Where two are no quorum, a follower may be left to it.
+    /// Partitions the leader after it has replicated part of a burst, then sends it more requests,
+    /// so that only some of its uncommitted entries survive. It returns over new connections. If
+    /// two members are not a quorum, a follower may be partitioned with it.
     private func forkLog() {
         guard let leader = leadingMember, members.count > 1 else { return }
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         let start = faults.random.draw(0...2 * scenario.network.maxDelayMicroseconds)
         let duration = faults.random.draw(timeout...4 * timeout)
-        // An alarm is raised while the logs differ.
+        // Sometimes raise a corruption alarm while the logs differ.
         if scenario.machine.membershipEveryMicroseconds > 0, faults.random.chance(100) {
             spoilState()
         }
         everybodyCalls(leader, share: 2)
         if faults.random.chance(500) {
-            // Its disk stands still as well, until after it has heard of its successor.
+            // Also stall the leader's disk until after it has learned of its successor.
             let end = now + start + duration + faults.random.draw(0...2 * timeout)
             leader.diskStallsUntil = min(end, scenario.faultMicroseconds)
         }
@@ -306,8 +309,8 @@ extension World {
     ) {
         withdrawCopies()
         tell(
-            "\(side.map { "n\($0 + 1)" }) can't reach \(other.map { "n\($0 + 1)" })"
-                + (bothWays ? " nor be reached" : ""))
+            "\(side.map { "n\($0 + 1)" }) cannot reach \(other.map { "n\($0 + 1)" })"
+                + (bothWays ? " or be reached" : ""))
         let breaks = faults.random.chance(300)
         for a in side {
             for b in other {
@@ -334,11 +337,16 @@ extension World {
         guard let leader = leadingMember else { return }
         let voters = leader.process!.replica.configuration.voters
         let target = faults.random.chance(500) ? nil : faults.random.pick(voters)
-        tell("n\(leader.id) is asked to hand over to \(target.map { "n\($0)" } ?? "anybody")")
+        tell(
+            """
+            n\(leader.id) is asked to transfer leadership to \
+            \(target.map { "n\($0)" } ?? "any voter")
+            """
+        )
         guard let target, faults.random.chance(500) else {
             return deliver(.transferLeadership(to: target), to: leader)
         }
-        // As etcd's clients do, who wait for the outcome.
+        // Use MoveLeader, as etcd's clients do, which waits for the outcome.
         var body: [UInt8] = []
         WireWriter.appendUInt64(1, target, to: &body)
         operatorCalls(.moveLeader, body, at: leader)
@@ -346,7 +354,7 @@ extension World {
 
     /// Adds a learner, promotes one, or removes a member.
     func changeMembership() {
-        // A member that is wrong may become the one that makes a majority.
+        // After a change, a member with corrupt state could be needed for the majority.
         guard let leader = leadingMember, !members.contains(where: \.isSpoiled) else { return }
         withdrawCopies()
         var record = membership(at: leader)
@@ -396,7 +404,7 @@ extension World {
         }
     }
 
-    /// The membership as a leader has it.
+    /// Returns a leader's view of the membership.
     func membership(at leader: Member) -> MembershipRecord {
         let process = leader.process!
         return MembershipRecord(
@@ -405,12 +413,13 @@ extension World {
             }, removedIDs: process.replica.removedMemberIDs)
     }
 
-    /// Cuts a leader off and has it remove itself: it alone knows of that.
+    /// Partitions the leader and makes it remove itself, so that only it has that configuration.
     private func removeLeader() {
         guard let leader = leadingMember, members.count > 1 else { return }
         let record = membership(at: leader)
         let others = record.members.filter { $0.id != leader.id }
-        // Whoever has lost its disk must go first: nobody removes one of a bare majority.
+        // Skip this if another member is lost or corrupt: an operator would not shrink a bare
+        // majority.
         guard others.contains(where: { $0.role == .voter }),
             !others.map({ members[Int($0.id) - 1] }).contains(where: {
                 $0.condition.isHalted || !$0.isTrustworthy
@@ -424,7 +433,8 @@ extension World {
             MembershipRecord(members: others, removedIDs: record.removedIDs + [leader.id]))
     }
 
-    /// As etcd's clients do: any member passes it on, and the leader works out what it comes to.
+    /// Sends etcd's membership request. Any member forwards it, and the leader computes the new
+    /// configuration.
     private func ask(
         _ member: Member, to change: String, _ kind: MembershipChange.Kind, _ id: MemberID
     ) {
@@ -439,9 +449,9 @@ extension World {
         operatorCalls(.changeMembership, record.encode(), at: leader)
     }
 
-    /// A call whose answer no oracle judges.
+    /// Sends an operator's request, whose response the oracle does not check.
     func operatorCalls(_ kind: ClientRequest.Kind, _ body: [UInt8], at member: Member) {
-        // A change that still waits when the world is healed could take the majority away again.
+        // A change that is still pending when the faults end could break the healed majority.
         let end = now + scenario.settings.requestTimeoutMicroseconds
         guard phase != .faults || end < scenario.faultMicroseconds else { return }
         let request = ClientRequest(

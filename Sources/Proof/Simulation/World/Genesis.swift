@@ -4,12 +4,12 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Where the log and the map of a world begin: at nought, so near to a number that programs stumble
-/// over that the run passes it, or with what was restored from another world.
+/// The initial log position and store of a run: empty, just below an integer boundary that the run
+/// then crosses, or restored from an earlier run.
 struct Genesis: Sendable {
     var position = LogPosition.zero
     var revision: Int64 = 1
-    /// The first number that clients give to calls, streams and leases.
+    /// The first ID that clients use for requests, streams and leases.
     var firstCall: CallID = 1
     private(set) var restored: Restored?
 
@@ -18,12 +18,13 @@ struct Genesis: Sendable {
         var model: Model
     }
 
-    /// The only key of a map that doesn't begin empty: a revision has a change.
+    /// The only key of a store that starts at a later revision, because every revision needs a
+    /// change.
     private static let key = Array("genesis".utf8)
 
     init() {}
 
-    /// What was restored, and what is expected of it.
+    /// Starts from a restored state, with the model of its expected contents.
     init(restored state: RestoredState, model: Model, firstCall: CallID) {
         restored = Restored(state: state, model: model)
         position = LogPosition(
@@ -31,7 +32,7 @@ struct Genesis: Sendable {
         self.firstCall = firstCall
     }
 
-    /// The map as it should be.
+    /// Returns the model of the initial store.
     func model(_ limits: StoreLimits) -> Model {
         let beginning =
             position == .zero ? .zero : Model.Beginning(revision: revision, key: Self.key)
@@ -40,7 +41,7 @@ struct Genesis: Sendable {
         return model
     }
 
-    /// Just below 2³², 2⁵³ or the largest number that a log or a snapshot may hold.
+    /// Returns numbers just below 2³², 2⁵³ or the maximum that a log or snapshot allows.
     static func near(_ random: inout RandomStream) -> Genesis {
         func below(_ limit: UInt64) -> UInt64 { limit - random.draw(UInt64(1)...200) }
         func draw() -> UInt64 {
@@ -54,12 +55,12 @@ struct Genesis: Sendable {
         var genesis = Genesis()
         genesis.position = LogPosition(index: draw(), term: draw(), chain: random.next())
         genesis.revision = Int64(draw()) + 1
-        // A lease is named by its call: as a number with a sign.
+        // Lease IDs are request IDs and are signed, so also start just below 2⁶³.
         genesis.firstCall = random.chance(300) ? (1 << 63) - (1 << 24) : draw()
         return genesis
     }
 
-    /// Makes a member's directory.
+    /// Initializes a member's data directory.
     func write(
         to disk: inout SimulatedDisk, identity: DirectoryIdentity, membership: MembershipRecord,
         settings: DurableLogSettings
@@ -88,7 +89,7 @@ struct Genesis: Sendable {
         try LogRecovery.initialize(&disk, identity: identity, base: base, settings: settings)
     }
 
-    /// The map as `KVCore/SnapshotFormat.swift` describes it.
+    /// Encodes the initial store in the format of `KVCore/SnapshotFormat.swift`.
     private func content(_ membership: MembershipRecord) -> [UInt8] {
         var body: [UInt8] = []
         var hash: UInt64 = 0

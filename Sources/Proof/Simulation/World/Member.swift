@@ -3,12 +3,13 @@ import KVCore
 import RaftCore
 import Replica
 
-/// One member: its directory, which outlives its processes, and the process that runs now.
+/// A simulated member: its data directory, which outlives its processes, and its current process.
 final class Member {
-    /// A noncopyable replica can't be reached through an optional; a reference can.
+    /// A running process. It is a class because a noncopyable replica cannot be accessed through an
+    /// optional.
     final class Process {
         var replica: Replica
-        /// Large ranges being read, and what their clients got so far.
+        /// The large ranges in progress. `rangeBytes` holds the bytes sent for each so far.
         var ranges: RangeReaders
         var rangeBytes: [RequestID: [UInt8]] = [:]
 
@@ -21,80 +22,82 @@ final class Member {
             ranges = RangeReaders(maxSortedKeys: maxSortedKeys)
         }
     }
-    /// A snapshot as it came from a peer.
+    /// A snapshot file received from a peer.
     struct ReceivedSnapshot {
         var file: String
         var bytes: [UInt8]
         var sender: Int
         var term: Term
     }
-    /// What was on the disk at some time.
+    /// A copy of the disk at an earlier time.
     struct Copy {
         var disk: SimulatedDisk
-        /// The number of the process that ran then.
+        /// The start ID of the process that was running then.
         var start: UInt64
         var lastIndex: LogIndex
-        /// Whom it knows.
+        /// The peers in the copy's configuration.
         var peers: [MemberID]
     }
     enum Condition: Equatable {
         case running
-        /// Down until somebody starts it.
+        /// Stopped until it is restarted.
         case down
-        /// It found damage in its directory, said so and refuses to run.
+        /// Stopped permanently for this reason, such as corruption in its directory.
         case halted(String)
     }
 
     let position: Int
     let identity: DirectoryIdentity
     var disk: SimulatedDisk
-    /// Disk calls that made the directory.
+    /// The number of disk calls that initialized the directory.
     let firstCall: Int
     var platter: PlatterAccount
-    /// The newest batch of the log, and where the one before it in that file was written.
+    /// The newest batch of the log, and the offset of the previous batch in that file.
     var lastBatch: (file: String, offset: Int, bytes: [UInt8], previousOffset: Int) = ("", 0, [], 0)
-    /// A segment that can't be synced while faults go on.
+    /// A segment whose syncs fail during the fault phase.
     var badSegment: String?
     /// The newest snapshot that a peer sent.
     var received: ReceivedSnapshot?
     var clock: SimulatedClock
     var process: Process?
     var condition: Condition = .down
-    /// Counts the processes; what belongs to an earlier one is void.
+    /// The number of the current process. Events for an earlier process are ignored.
     var boot: UInt64 = 0
     var pausedUntil: Microseconds = 0
-    /// What happened during a pause, in order.
+    /// The events deferred during a pause, in order.
     var putOff: [World.Event] = []
     /// When the next `.timer` is scheduled.
     var wakesAt: Microseconds = .max
-    /// Operations that wait for their lane or are under way; the first one is.
+    /// The pending disk operations of each lane. The first one is in progress.
     var lanes: [[DiskOperation]] = [[], [], []]
-    /// The log's operations end no sooner.
+    /// No log operation completes before this time.
     var diskStallsUntil: Microseconds = 0
-    /// Snapshots being written by the process.
+    /// The snapshot that the process is writing.
     var snapshotJob: SnapshotJob?
-    /// The newest rules that its program follows.
+    /// The highest cluster version that the member's release supports.
     var rulesVersion = ClusterRules.newestVersion
     let validator = SimulatedValidator()
-    /// The newest that any of its programs has followed.
+    /// The highest cluster version that any of the member's releases has supported.
     var newestRulesEver = ClusterRules.firstVersion
-    /// The quota it is started with; nil for that of the scenario.
+    /// The member's configured quota, or nil for the scenario's.
     var quotaBytes: UInt64?
-    /// How far the clock on its wall is ahead.
+    /// How far the member's wall clock is ahead.
     var wallAheadMicroseconds: Microseconds = 0
     /// Whether the machine lost power since the last process ran.
     var lostPower = false
     var copy: Copy?
-    /// Whether its directory is an older copy of itself.
+    /// Whether the data directory was rolled back to an older copy.
     var isOutdated = false
-    /// Whether not everybody would notice that. Then nobody else may fail until somebody has.
+    /// Whether only some peers can detect the rollback. Then no other member may fail until it is
+    /// detected.
     var isBarelyNoticed = false
-    /// Whether its state is another one than its log tells, or was when others found out.
+    /// Whether the member's state has diverged from its log and has not been repaired yet.
     var isSpoiled = false
     var wasSpoiled = false
-    /// The connections, by peer, on which it has heard what is on record of its directory.
+    /// For each peer, the connection on which the member has received that peer's record of its
+    /// directory.
     var introductions: [Int: UInt64] = [:]
-    /// Whether something was destroyed on its disk for good.
+    /// Whether data on the member's disk was permanently corrupted.
     var isDamaged = false
 
     init(
@@ -111,12 +114,12 @@ final class Member {
 
     var id: MemberID { identity.memberID }
     var isRunning: Bool { process != nil }
-    /// Whether its directory and its state are what they should be.
+    /// Whether the member's directory and state are intact.
     var isTrustworthy: Bool { !isOutdated && !isSpoiled && !isDamaged }
-    /// The number of the process that runs, or ran last.
+    /// The start ID of the current or last process.
     var start: UInt64 { boot << 16 | id }
 
-    /// A snapshot as peers get it; nil if it isn't there.
+    /// Reads a snapshot file for sending, or returns nil if it is missing.
     func readSnapshot(_ file: String, term: Term) -> ReceivedSnapshot? {
         guard let size = try? disk.byteCount(of: file),
             let bytes = try? disk.read(file, offset: 0, byteCount: size)

@@ -2,11 +2,11 @@ import DurableLog
 import RaftCore
 import Replica
 
-/// Asks of many moments of a run what a loss of power there would leave, on a copy of the disk: the
-/// world itself goes on as if nothing had been. One run so stands for hundreds of crashes.
+/// Simulates power failures on copies of a disk, without affecting the run. One run thus tests many
+/// crashes.
 struct PowerProbe {
     private var random: RandomStream
-    /// Of a thousand disk calls, how many are followed by a probe.
+    /// The number of disk calls per thousand that are followed by a probe.
     private let permille: UInt64
 
     init(permille: UInt64, random: RandomStream) {
@@ -14,7 +14,8 @@ struct PowerProbe {
         self.random = random
     }
 
-    /// Whether to look after a disk call; more often where names or the log's shape change.
+    /// Whether to probe after a disk call. Probes are more frequent when file names or the log's
+    /// structure change.
     mutating func isDue(after step: DiskStep, _ batch: LogInspection.Batch?) -> Bool {
         let weight: UInt64 =
             switch step {
@@ -28,10 +29,10 @@ struct PowerProbe {
         return random.chance(weight * permille)
     }
 
-    /// Whether to look after a member has read its directory back.
+    /// Whether to probe after a member has recovered its directory.
     mutating func isDueAfterStart() -> Bool { random.chance(20 * permille) }
 
-    /// A copy of a disk as a loss of power at this moment might leave it.
+    /// Returns a copy of a disk in a state that a power failure could leave now.
     mutating func afterLoss(_ disk: SimulatedDisk) -> SimulatedDisk {
         var copy = disk
         copy.failuresPerMillion = 0
@@ -45,7 +46,7 @@ struct PowerProbe {
 }
 
 extension LogInspection.Batch {
-    /// Whether it does more than append.
+    /// Whether the batch truncates, compacts or resets the log.
     fileprivate var changesShape: Bool {
         records.contains { record in
             switch record {
@@ -57,7 +58,8 @@ extension LogInspection.Batch {
 }
 
 extension World {
-    /// A member that loses power now must find a log to go on with, which holds what it promised.
+    /// Checks that the member could recover from a power failure now, with everything that it has
+    /// acknowledged.
     func probePower(of member: Member) {
         guard !member.isDamaged, !member.disk.hasLostPower else { return }
         var disk = powerProbe.afterLoss(member.disk)
@@ -69,7 +71,8 @@ extension World {
                     pieces: scenario.settings.snapshotPieces)
             } catch {
                 throw Violation(
-                    "PowerProbe", "without power now, \(member.id) would refuse to start: \(error)")
+                    "PowerProbe", "\(member.id) could not start after a power failure now: \(error)"
+                )
             }
             var account = member.platter
             try checkRecovered(recovered, of: member, account: &account, afterPowerLoss: true)

@@ -1,8 +1,9 @@
 import RaftCore
 
-/// Draws from a seeded stream. The arithmetic is our own, so that a seed means the same everywhere.
+/// Random draws that avoid the standard library's algorithms, so that a seed gives the same results
+/// everywhere.
 extension RandomStream {
-    /// A stream of its own for a subsystem: what one draws doesn't shift the others.
+    /// Returns an independent stream for a subsystem, so that its draws do not affect the others.
     func forked(_ label: UInt64) -> RandomStream {
         var source = self
         return RandomStream(seed: source.next() ^ (label &* 0x9FB2_1C65_1E98_DF25))
@@ -23,15 +24,15 @@ extension RandomStream {
         Int(draw(UInt64(range.lowerBound)...UInt64(range.upperBound)))
     }
 
-    /// A position below `count`.
+    /// Returns an index in `0..<count`.
     mutating func index(_ count: Int) -> Int { Int(next(in: 0..<UInt64(count))) }
 
-    /// One of the elements; nil when there are none.
+    /// Returns a random element, or nil if there is none.
     mutating func pick<Element>(_ elements: [Element]) -> Element? {
         elements.isEmpty ? nil : elements[index(elements.count)]
     }
 
-    /// The elements in another order.
+    /// Returns the elements in random order.
     mutating func shuffled<Element>(_ elements: [Element]) -> [Element] {
         var result = elements
         for position in result.indices.dropFirst().reversed() {

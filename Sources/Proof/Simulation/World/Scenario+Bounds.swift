@@ -2,10 +2,10 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Bounds at which work is split, put off, carried over or refused (`Bound`): so small here that a few
-/// calls come to them.
+/// The bounds at which work is split, deferred or rejected (`Bound`), made so small that a few
+/// requests reach them.
 extension Scenario {
-    /// From a stream of its own, so that a further bound doesn't shift the rest.
+    /// Uses its own random stream, so that adding a bound does not change the other draws.
     mutating func drawBounds(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0xB07_D5)
         drawPortions(&random)
@@ -15,7 +15,8 @@ extension Scenario {
         settings.forwardFrameBytes = random.draw(1...4_000)
         settings.idleMarkerMicroseconds = random.draw(UInt64(1_000)...400_000)
         if random.chance(200) { settings.snapshotLogBytes = random.draw(2_000...50_000) }
-        // Those below refuse what they are about: nothing else would happen if all were small.
+        // These bounds reject work, so they are rarely small: otherwise a run would make no
+        // progress.
         if random.chance(80) { settings.maxParkedRequests = random.draw(1...6) }
         if random.chance(80) { settings.maxUnsyncedBytes = random.draw(1...8_000) }
         if random.chance(80) { settings.scheduling.maxUnappliedBytes = random.draw(1...2_000) }
@@ -28,13 +29,15 @@ extension Scenario {
         settings.portions.watches.sentBytes = random.draw(1...8_000)
     }
 
-    /// From a stream of its own: small budgets, memory pressure, hung disks, purges and forks.
+    /// Draws small budgets, memory pressure, hung disks, purges and forks, from its own random
+    /// stream.
     mutating func drawOverload(_ seed: UInt64) {
         var random: RandomStream = RandomStream(seed: seed ^ 0x0E4_10AD)
         settings.scheduling.turnPauseMicroseconds = random.draw(UInt64(1)...1_000)
         settings.scheduling.smallRequestWork = random.draw(8...40)
         if random.chance(400) { settings.scheduling.writeWindowWork = random.draw(1...60) }
-        // Beyond it a stream fails, which the small requests of simulated clients never reach.
+        // A stream that exceeds this fails, so keep it out of reach of the simulated clients' small
+        // requests.
         settings.scheduling.maxHeldWatchBytes = random.draw(100_000...200_000)
         if random.chance(150) {
             work.pressureEveryMicroseconds = random.draw(UInt64(500_000)...8_000_000)

@@ -1,7 +1,7 @@
 import KVCore
 import RaftCore
 
-/// What some seeds add to the weather: each makes histories common that chance alone makes rare.
+/// The fault profiles that some seeds add. Each produces histories that are otherwise rare.
 extension Scenario {
     mutating func drawShapes(_ random: inout RandomStream) {
         if random.chance(350) { becomeStormy(&random) }
@@ -19,14 +19,15 @@ extension Scenario {
         work.seeksDeposed = random.chance(300)
     }
 
-    /// Leaders come and go several times a second, and leave ends of logs behind that nobody else has.
+    /// Election storms: the leader changes several times per second, and deposed leaders keep
+    /// unreplicated entries.
     private mutating func becomeStormy(_ random: inout RandomStream) {
         hurryElections(&random)
         network.faultEveryMicroseconds = random.draw(UInt64(100_000)...800_000)
         machine.crashEveryMicroseconds = random.draw(UInt64(300_000)...2_000_000)
         machine.pauseEveryMicroseconds = random.draw(UInt64(300_000)...2_000_000)
         work.callsPerSecond = 40
-        // A second of this is worth several of the others.
+        // Each second has many more events than usual, so the run is shorter.
         faultMicroseconds = 30_000_000
     }
 
@@ -36,8 +37,8 @@ extension Scenario {
             settings.raft.electionTimeoutMicroseconds / random.draw(UInt64(4)...8)
     }
 
-    /// Snapshots every few entries, and nothing kept behind them: whoever is a little behind is sent
-    /// one.
+    /// Tiny snapshots: members snapshot every few entries and retain almost no log, so any lagging
+    /// follower needs a snapshot.
     private mutating func takeTinySnapshots(_ random: inout RandomStream) {
         settings.snapshotEntries = random.draw(UInt64(1)...8)
         settings.retainedEntries = random.draw(UInt64(0)...2)
@@ -54,7 +55,7 @@ extension Scenario {
         }
     }
 
-    /// Leaders are cut off in the middle of their work, again and again.
+    /// Forks: leaders are repeatedly partitioned in the middle of replication.
     private mutating func forkLogs(_ random: inout RandomStream) {
         network.forksEveryMicroseconds = random.draw(UInt64(300_000)...2_000_000)
         settings.raft.maxMessageEntries = random.draw(1...3)
@@ -63,8 +64,8 @@ extension Scenario {
         if random.chance(500) { settings.log.maxBatchPayloadBytes = random.draw(1...400) }
     }
 
-    /// One member's log is slow, and goes to disk in small pieces: others commit what it has yet to
-    /// write, and its writes queue.
+    /// One slow log: a member writes slowly and in small batches. Its writes queue up, and the
+    /// others commit entries that it has not written.
     private mutating func slowDownDisk(_ random: inout RandomStream) {
         disk.slowMember = random.index(members)
         disk.slowFactor = random.draw(UInt64(5)...300)
@@ -72,7 +73,7 @@ extension Scenario {
         if random.chance(300) { forkLogs(&random) }
     }
 
-    /// Many leases, recorded often, under leaders that change often.
+    /// Many leases with frequent checkpoints, under frequent leader changes.
     private mutating func liveOnLeases(_ random: inout RandomStream) {
         hurryElections(&random)
         machine.jumps = false
@@ -82,7 +83,7 @@ extension Scenario {
         work.weights.grant = 40
         work.weights.keepAlive = 40
         if random.chance(500) {
-            // Many end before their time.
+            // Revoke many leases before they expire.
             work.weights.revoke = 40
             work.callsPerSecond = 60
         }
@@ -90,7 +91,7 @@ extension Scenario {
             Ambush(moment: .recordsLeases, blow: random.chance(500) ? .fell : .handOver))
     }
 
-    /// Some kinds of frame are lost or late more often than others.
+    /// Unreliable frame types: some types are lost or delayed more often than the rest.
     private mutating func makeKindsFickle(_ random: inout RandomStream) {
         let kinds = Array(UInt8(1)...11) + Array(UInt8(32)...35)
         network.fickleKinds = Array(random.shuffled(kinds).prefix(random.draw(1...3)))
@@ -112,8 +113,8 @@ extension Scenario {
         ambushPauseElectionTimeouts = random.draw(UInt64(2)...10)
     }
 
-    /// Disks are struck where a file is about to take another's place: segments are small, snapshots
-    /// are many, and what a loss of power would leave is looked at often.
+    /// Crashes between disk states: faults hit while one file replaces another. Segments are small,
+    /// and snapshots and power-loss probes are frequent.
     private mutating func ambushDisks(_ random: inout RandomStream) {
         ambushes += random.shuffled(Ambush.ofDisks).prefix(random.draw(1...3))
         ambushPauseElectionTimeouts = random.draw(UInt64(1)...5)
@@ -124,13 +125,14 @@ extension Scenario {
         disk.probePermille = 25
     }
 
-    /// Links fail so often that somebody always lacks what the others have put into a snapshot.
+    /// Lagging members: links fail so often that some member always needs a snapshot.
     private mutating func leaveMembersBehind(_ random: inout RandomStream) {
         network.faultEveryMicroseconds = random.draw(UInt64(100_000)...1_000_000)
         work.callsPerSecond = 40
     }
 
-    /// Whoever sends a snapshot is asked to hand over at once; its successor may send the same again.
+    /// A leader transfers leadership while sending a snapshot, and its successor may send the same
+    /// one.
     private mutating func changeLeadersWhileSnapshotsTravel(_ random: inout RandomStream) {
         takeTinySnapshots(&random)
         leaveMembersBehind(&random)
@@ -140,7 +142,8 @@ extension Scenario {
         disk.removalFactor = random.draw(10...100)
     }
 
-    /// What binds a member to a leader arrives when that leader is none any more, or one again.
+    /// Late responses: acknowledgements and votes arrive after their leader is deposed or
+    /// re-elected.
     mutating func holdAnswers(_ random: inout RandomStream) {
         members = 5
         network.keepsOrder = false
@@ -148,7 +151,7 @@ extension Scenario {
         forkLogs(&random)
     }
 
-    /// Leaders are cut off from all but those whose answers don't count.
+    /// A new leader is partitioned from all voters, while learners still respond.
     mutating func listenToLearners(_ random: inout RandomStream) {
         learners = random.draw(1...2)
         ambushes.append(Ambush(moment: .begins, blow: .leftWithLearners))
@@ -164,20 +167,20 @@ extension Scenario {
         settings.directRange.visits = random.draw(1...work.keys)
         settings.snapshotEntries = random.draw(UInt64(100)...1_000)
         settings.raft.maxUncommittedBytes = 1 << 20
-        // An entry has to fit into a segment.
+        // An entry must fit into a segment.
         settings.log.segmentByteCount = 64 << 10
         disk.probePermille = 1
         disk.fillsEveryMicroseconds = 0
     }
 
-    /// Nothing happens but that frames get lost.
+    /// The only fault is the loss of frames.
     private mutating func becomeCalmButLossy(_ random: inout RandomStream) {
         network.lossPermille = random.draw(UInt64(10)...200)
         network.keepsOrder = true
         network.duplicationPermille = 0
         network.replayPermille = 0
         network.faultEveryMicroseconds = 0
-        network.fickleKinds = [32]  // Writes on their way to the leader.
+        network.fickleKinds = [32]  // Forwarded writes.
         network.ficklePermille = random.draw(UInt64(0)...500)
         network.lostAnswersEveryMicroseconds = 0
         network.forksEveryMicroseconds = 0

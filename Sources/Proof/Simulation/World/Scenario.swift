@@ -2,175 +2,178 @@ import KVCore
 import RaftCore
 import Replica
 
-/// What a seed drew: the size of the cluster, its settings, the faults and the work.
+/// The parameters that a seed determines: cluster size, settings, faults and workload.
 public struct Scenario: Sendable {
-    /// Voters at the start.
+    /// The initial number of voters.
     public var members = 3
-    /// Members at the start that don't vote.
+    /// The initial number of learners.
     var learners = 0
-    /// Where log and map begin.
+    /// The initial log position and store.
     var genesis = Genesis()
-    /// How long faults go on, before the world is healed.
+    /// The duration of the fault phase.
     public var faultMicroseconds: Microseconds = 50_000_000
-    /// How the replicas are set up.
+    /// The settings of every replica.
     public var settings = ReplicaSettings()
-    /// Key-values that a member's sorted ranges may refer to, all together.
+    /// The limit on key-value pairs that all of a member's sorted ranges may hold together.
     var maxSortedKeys = RangeReaders.maxSortedKeys
-    /// The links.
+    /// The network's fault profile.
     public var network = NetworkWeather()
-    /// The disks.
+    /// The disks' fault profile.
     public var disk = DiskWeather()
-    /// Clocks and processes.
+    /// The fault profile of clocks and processes.
     public var machine = MachineWeather()
-    /// What the clients do.
+    /// The clients' workload.
     public var work = Workload()
-    /// Blows that wait for their moments.
+    /// The targeted faults.
     var ambushes: [Ambush] = []
-    /// Pause after such a blow.
+    /// The minimum pause after a targeted fault.
     var ambushPauseElectionTimeouts: UInt64 = 5
-    /// Whether an operator restores what is left when the faults end, and a world begins with that.
+    /// Whether an operator restores a surviving directory when the faults end, and a second run
+    /// starts from it.
     var endsInDisaster = false
     /// Whether no fault happens, an installer grows the cluster, and requests must not time out.
     var isSteady = false
     /// Leader priorities by position, repeated for further members; empty for the default.
     var priorities: [UInt8] = []
-    /// A loss of power at a chosen place; nil for none.
+    /// A power failure at a chosen disk call, if any.
     var powerFailure: PowerFailure?
 
-    /// Power lost in the middle of a member's disk call.
+    /// A power failure in the middle of a member's disk call.
     struct PowerFailure: Sendable {
         var member: Int
-        /// Counted from 1, from the member's first start on.
+        /// The number of the disk call, counted from 1 at the member's first start.
         var call: Int
-        /// A call before that one, which fails; somebody starts the member again. Nil for none.
+        /// An earlier disk call that fails, if any. The member is restarted afterwards.
         var failedCall: Int?
         var tear: SimulatedDisk.Tear
     }
 
-    /// How links behave, apart from being cut.
+    /// The latency and faults of the links between members.
     public struct NetworkWeather: Sendable {
-        /// Shortest time a frame is under way.
+        /// The minimum latency of a frame.
         public var minDelayMicroseconds: Microseconds = 100
-        /// Longest time, but for the slow ones.
+        /// The maximum latency of a frame that no fault delays.
         public var maxDelayMicroseconds: Microseconds = 2_000
-        /// Frames in a thousand that are lost without a trace.
+        /// The number of frames per thousand that are silently lost.
         public var lossPermille: UInt64 = 0
-        /// Consensus frames in a thousand that arrive twice.
+        /// The number of Raft frames per thousand that arrive twice.
         public var duplicationPermille: UInt64 = 0
-        /// Consensus frames in a thousand that arrive much later, after others.
+        /// The number of Raft frames per thousand that are replayed much later.
         public var replayPermille: UInt64 = 0
-        /// Kinds of frame, by their first byte, that are lost, or late where order isn't kept.
+        /// The unreliable frame types, by first byte. They are lost on ordered links and delayed on
+        /// others.
         public var fickleKinds: [UInt8] = []
-        /// How many of those, in a thousand.
+        /// The number of such frames per thousand that are affected.
         public var ficklePermille: UInt64 = 0
-        /// How late they are at most.
+        /// The maximum extra delay of such a frame.
         public var fickleMicroseconds: Microseconds = 0
-        /// Answers to leaders in a thousand that are held back until the leader has lost its place, or
-        /// for long.
+        /// The number of responses to leaders per thousand that are held back until a leader change
+        /// or a long timeout.
         public var heldPermille: UInt64 = 0
         /// Whether frames keep their order, as over TCP.
         public var keepsOrder = true
-        /// Shortest and longest time that a snapshot is under way.
+        /// The range of a snapshot's transfer time.
         public var snapshotMicroseconds: ClosedRange<UInt64> = 1_000...30_000
-        /// Mean time between cuts that leave a leader with entries of which some will stand; 0 for never.
+        /// Mean time between partitions that fork the leader's log; 0 for never.
         public var forksEveryMicroseconds: Microseconds = 0
-        /// Mean time between losses of what a follower answers to a burst; 0 for never.
+        /// Mean time between losses of a follower's responses to a burst; 0 for never.
         public var lostAnswersEveryMicroseconds: Microseconds = 0
         /// Mean time between link faults anywhere (cuts, one-way cuts, resets); 0 for never.
         public var faultEveryMicroseconds: Microseconds = 0
     }
 
-    /// How disks behave, apart from crashes.
+    /// The latency and faults of disks, apart from crashes.
     public struct DiskWeather: Sendable {
-        /// Shortest and longest time of an operation.
+        /// The range of an operation's latency.
         public var delayMicroseconds: ClosedRange<UInt64> = 50...800
-        /// Operations in a thousand that take a hundred times as long.
+        /// The number of operations per thousand that take a hundred times as long.
         public var stallPermille: UInt64 = 0
-        /// Whose log is slower than others'; nil for nobody's.
+        /// The position of the member with a slow log, if any.
         public var slowMember: Int?
-        /// How much slower.
+        /// The factor by which that member's log is slower.
         public var slowFactor: UInt64 = 1
-        /// How much longer it takes to remove files than to write the log.
+        /// The factor by which removing or renaming a file is slower than writing the log.
         public var removalFactor: UInt64 = 1
-        /// Shortest and longest time of writing a snapshot.
+        /// The range of the time to write a snapshot.
         public var snapshotMicroseconds: ClosedRange<UInt64> = 500...20_000
-        /// Calls in a million that fail.
+        /// The number of disk calls per million that fail.
         public var failuresPerMillion: UInt64 = 0
         /// Mean time until a disk fills up, or all do; 0 for never.
         public var fillsEveryMicroseconds: Microseconds = 0
         /// Mean time until a log's disk hangs for a while; 0 for never.
         var hangsEveryMicroseconds: Microseconds = 0
-        /// Disk calls in a thousand after which a loss of power is tried on a copy of the disk.
+        /// The number of disk calls per thousand that are followed by a power-loss probe.
         public var probePermille: UInt64 = 5
-        /// Whether synced sectors rot while a member is down.
+        /// Whether synced sectors are corrupted while a member is down.
         public var rots = false
     }
 
-    /// What happens to processes.
+    /// The faults of processes and clocks, and the operator's actions.
     public struct MachineWeather: Sendable {
         /// Mean time between crashes; 0 for never.
         public var crashEveryMicroseconds: Microseconds = 0
         /// Mean time between pauses; 0 for never.
         public var pauseEveryMicroseconds: Microseconds = 0
-        /// How far clocks run fast or slow at most, in parts per million.
+        /// The maximum clock drift in either direction, in parts per million.
         public var driftPerMillion: UInt64 = 0
-        /// Whether clocks jump ahead now and then.
+        /// Whether clocks occasionally jump forward.
         public var jumps = false
         /// Mean time between membership changes; 0 for never.
         public var membershipEveryMicroseconds: Microseconds = 0
-        /// Mean time between hand-overs of leadership; 0 for never.
+        /// Mean time between leadership transfers; 0 for never.
         public var transferEveryMicroseconds: Microseconds = 0
-        /// Mean time between changes of a member's program, where all begin with an older one; 0 for
-        /// never.
+        /// Mean time between upgrades or downgrades of a member; 0 for never. If set, all members
+        /// start with an older release.
         public var upgradeEveryMicroseconds: Microseconds = 0
-        /// The rules that the older program follows.
+        /// The highest cluster version that the older release supports.
         public var olderRulesVersion = ClusterRules.firstVersion
-        /// Whether the last thing that happens before the world is healed is that a leader, cut off
-        /// from all others, is asked to remove itself.
+        /// Whether the fault phase ends with a partitioned leader being asked to remove itself.
         public var endsWithRemoval = false
 
-        /// How much more time passes than the slowest clock shows, in millionths.
+        /// How much more real time passes than the slowest clock measures, in parts per million.
         var slowestPerMillion: UInt64 {
             driftPerMillion * 1_000_000 / (1_000_000 - driftPerMillion)
         }
     }
 
-    /// What clients do.
+    /// The number of clients and the mix of their requests.
     public struct Workload: Sendable {
-        /// Clients, each with one call at a time.
+        /// The number of clients, each with one request in flight at a time.
         public var sessions = 6
-        /// Calls a second, over all clients.
+        /// The total request rate of all clients.
         public var callsPerSecond: UInt64 = 20
-        /// Different keys.
+        /// The number of distinct keys.
         public var keys = 12
-        /// Transactions in a thousand that put a hundred keys.
+        /// The number of transactions per thousand that put a hundred keys.
         public var loadPermille: UInt64 = 0
-        /// Changes in a thousand that are people's, and are kept.
+        /// The number of writes per thousand that are manual changes, which the change history
+        /// records.
         public var reasonPermille: UInt64 = 0
-        /// Values in a thousand that are empty.
+        /// The number of values per thousand that are empty.
         var emptyPermille: UInt64 = 0
-        /// Mean time until a member's memory budget holds clients back; 0 for never.
+        /// Mean time between periods in which a member's memory budget throttles clients; 0 for
+        /// never.
         var pressureEveryMicroseconds: Microseconds = 0
         /// Mean time between purges of the change history; 0 for never.
         var purgeEveryMicroseconds: Microseconds = 0
         /// Whether some of the keys hold validation rules for the others.
         var hasRules = false
-        /// Watch streams.
+        /// The number of watch streams.
         public var watches = 3
-        /// How often each kind of call is drawn.
+        /// The relative frequency of each kind of request.
         public var weights = CallWeights()
-        /// Values in a thousand that take several sectors.
+        /// The number of values per thousand that span several sectors.
         public var bulkPermille: UInt64 = 0
-        /// Whether clients turn to those who still follow a leader that was deposed.
+        /// Whether clients switch to members that still follow a deposed leader.
         public var seeksDeposed = false
-        /// Whether clients put, delete and read single keys only, so that a search can look for an
-        /// order of what they saw without believing any revision.
+        /// Whether clients only put, delete and read single keys, so that `OrderSearch` can check
+        /// linearizability without trusting revisions.
         public var singleKeysOnly = false
-        /// Whether clients are users, whose rights change.
+        /// Whether clients authenticate as users, whose permissions change.
         public var hasUsers: Bool { weights.users > 0 }
     }
 
-    /// Relative frequencies.
+    /// The relative frequencies of the kinds of requests.
     public struct CallWeights: Sendable {
         var put: UInt64 = 30
         var deleteRange: UInt64 = 6
@@ -191,10 +194,10 @@ public struct Scenario: Sendable {
             keepAlive: 0, revoke: 0, timeToLive: 0, leases: 0, hash: 0)
     }
 
-    /// A calm world with three members.
+    /// Creates a scenario with three members and no faults.
     public init() {}
 
-    /// The scenario of a seed.
+    /// Creates the scenario of a seed.
     public init(seed: UInt64) {
         self =
             seed % Self.steadySeeds == Self.steadySeeds - 1
@@ -233,7 +236,8 @@ public struct Scenario: Sendable {
         settings.reportMicroseconds = reports.draw(UInt64(200_000)...5_000_000)
     }
 
-    /// From a stream of its own. Few distinct values, so that some members are equal.
+    /// Draws leader priorities from its own random stream. It uses few distinct values, so that
+    /// some members tie.
     private mutating func drawPriorities(_ seed: UInt64) {
         var random: RandomStream = RandomStream(seed: seed ^ 0x5_17E5)
         guard random.chance(250) else { return }
@@ -244,21 +248,22 @@ public struct Scenario: Sendable {
             random.draw(UInt64(5)...60) * settings.raft.electionTimeoutMicroseconds
     }
 
-    /// From a stream of its own: validation rules, empty values, frequent progress notifications.
+    /// Draws validation rules, empty values and frequent progress notifications, from its own
+    /// random stream.
     private mutating func drawContent(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0xC0_47E7)
         guard !work.singleKeysOnly else { return }
         work.hasRules = random.chance(150)
         if random.chance(300) { work.emptyPermille = random.draw(UInt64(20)...400) }
         if random.chance(40) {
-            // Notifications fall due while watchers catch up, a few changes at a time.
+            // Notifications become due while watchers catch up, a few changes at a time.
             settings.watchProgressMicroseconds = random.draw(UInt64(5_000)...30_000)
             settings.portions.watches.changes = random.draw(1...3)
             work.watches = 5
         }
     }
 
-    /// From a stream of its own: how much history leaders keep by themselves.
+    /// Draws the auto-compaction settings, from its own random stream.
     private mutating func drawHistory(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0x41_5702)
         settings.history.sparedMicroseconds = random.draw(UInt64(100_000)...20_000_000)
@@ -274,7 +279,7 @@ public struct Scenario: Sendable {
             : .revisions(Int64(random.draw(0...300)))
     }
 
-    /// From a stream of its own.
+    /// Draws rolling upgrades, from its own random stream.
     private mutating func drawUpgrades(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0x0B_00D0)
         guard random.chance(250) else { return }
@@ -286,14 +291,15 @@ public struct Scenario: Sendable {
         }
     }
 
-    /// From a stream of its own.
+    /// Draws the rate of auth changes, from its own random stream.
     private mutating func drawUsers(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0x05E2_5EED)
         guard !work.singleKeysOnly, random.chance(250) else { return }
         work.weights.users = random.draw(UInt64(2)...20)
     }
 
-    /// From a stream of its own: what people change, and want to be taken back.
+    /// Draws the change history settings and the rates of manual changes and confirmed commits,
+    /// from its own random stream.
     private mutating func drawMemory(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0x3E_3041)
         settings.store.keptVersions = random.draw(1...20)
@@ -306,7 +312,8 @@ public struct Scenario: Sendable {
         work.weights.wills = random.draw(UInt64(2)...20)
     }
 
-    /// From a stream of its own: where numbers begin, how much there is, who is there.
+    /// Draws the initial numbers, quota, late responses, learners and key count, from its own
+    /// random stream.
     private mutating func drawOrigins(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0x6E_E515)
         if random.chance(150) { genesis = .near(&random) }
@@ -316,16 +323,18 @@ public struct Scenario: Sendable {
         if seed % Self.manyKeysSeeds == 1 { growMap(&random) }
     }
 
-    /// One seed in so many has enough keys for nodes of the map's tree to split.
+    /// One in this many seeds has enough keys for B+tree nodes to split.
     static let manyKeysSeeds: UInt64 = 50
 
-    /// From a stream of its own: a seed's other draws are older than this.
+    /// Draws full-disk faults from its own random stream, so that a seed's other draws stay the
+    /// same.
     private mutating func drawRoom(_ seed: UInt64) {
         var random = RandomStream(seed: seed ^ 0xF011_D15C)
         settings.roomLookMicroseconds = random.draw(UInt64(100_000)...1_000_000)
         if random.chance(200) {
             disk.fillsEveryMicroseconds = random.draw(UInt64(500_000)...8_000_000)
-            // Segments that a snapshot set free would do for the whole run.
+            // Limit the reusable segments, or those freed by snapshots would last for the whole
+            // run.
             settings.log.segmentByteCount = 16 << 10
             settings.log.maxReadySegments = random.draw(0...1)
             settings.snapshotEntries = random.draw(UInt64(50)...2_000)
@@ -334,7 +343,7 @@ public struct Scenario: Sendable {
         }
     }
 
-    /// One seed in so many is searched for an order.
+    /// One in this many seeds is checked for linearizability.
     static let singleKeySeeds: UInt64 = 40
 
     private mutating func drawSettings(_ random: inout RandomStream) {
@@ -394,7 +403,7 @@ public struct Scenario: Sendable {
             machine.pauseEveryMicroseconds = random.draw(UInt64(1_000_000)...20_000_000)
         }
         if random.chance(500) { machine.driftPerMillion = random.draw(UInt64(0)...20_000) }
-        // Beyond what a quartz does: only what leases promise may stretch with it.
+        // Drift far beyond a real oscillator's may affect only the lease guarantees.
         if random.chance(50) { machine.driftPerMillion = random.draw(UInt64(20_000)...200_000) }
         machine.jumps = random.chance(200)
         if random.chance(400) {

@@ -17,7 +17,7 @@ struct SimulatedClock {
         return anchorLocal + UInt64(passed + passed * partsPerMillion / 1_000_000)
     }
 
-    /// The first moment of true time at which the clock shows `local` or more.
+    /// Returns the earliest true time at which the clock reads at least `local`.
     func time(ofLocal local: Microseconds) -> Microseconds {
         guard local > anchorLocal else { return anchorTrue }
         guard local < .max / 2 else { return .max }

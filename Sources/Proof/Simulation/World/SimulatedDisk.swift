@@ -1,19 +1,19 @@
 import DurableLog
 import RaftCore
 
-/// A member's directory with two images of each sector: what the system shows, and what is on the
-/// platters.
+/// A member's data directory, with two images of each sector: the page cache's and the durable one.
 ///
-/// A crash decides for each unsynced sector on its own whether it was kept, dropped or garbled;
-/// sizes and names have fates of their own.
+/// In a crash, each unsynced sector is independently kept, dropped or garbled. File sizes and names
+/// are persisted independently too.
 struct SimulatedDisk: Disk {
     static let sectorBytes = 512
 
     fileprivate struct File {
         var bytes: [UInt8] = []
-        /// The platters' content of sectors that differ, or may differ, from `bytes`.
+        /// The durable contents of the sectors that may differ from `bytes`.
         var unsynced: [Int: [UInt8]] = [:]
-        /// Sectors that a failed sync left unwritten and yet marked clean: no later sync writes them.
+        /// The sectors that a failed sync marked clean without writing them. No later sync writes
+        /// them.
         var forgotten: [Int: [UInt8]] = [:]
         var durableCount = 0
     }
@@ -26,46 +26,46 @@ struct SimulatedDisk: Disk {
     private var files: [Int: File] = [:]
     private var names: [String: Int] = [:]
     private var durableNames: [String: Int] = [:]
-    /// Changes of names since the directory was synced, in order.
+    /// The directory changes since the last directory sync, in order.
     private var unsyncedNames: [NameChange] = []
     private var nextFile = 0
     private var random: RandomStream
 
-    /// Calls that changed something, or tried to.
+    /// The number of mutating calls so far, including failed ones.
     private(set) var callCount = 0
     /// The power fails in the middle of the call with this number.
     var powerFailsAtCall = Int.max
-    /// The call with this number fails; a sync leaves nothing of what it was about on the platters.
+    /// The call with this number fails. If it is a sync, none of its data becomes durable.
     var failsAtCall = Int.max
-    /// What becomes of the call in which the power fails, and of what wasn't synced.
+    /// How a power failure affects the interrupted call and the unsynced data.
     var tear = Tear()
     /// Whether the power failed in the middle of a call.
     private(set) var hasLostPower = false
-    /// In a million: how often a call fails.
+    /// The number of calls per million that fail.
     var failuresPerMillion: UInt64 = 0
-    /// Whether the next write finds the disk full, even one that only overwrites: so it is with file
-    /// systems that write everything to a new place.
+    /// Whether every write fails for lack of space, even an overwrite, as on a copy-on-write file
+    /// system.
     var isFull = false
-    /// Bytes that all files together may have. What a file has it keeps.
+    /// The maximum total size of all files. Space that a file has allocated stays usable.
     var capacity = Int.max
     var usedBytes: Int { names.values.reduce(0) { $0 + files[$1]!.bytes.count } }
 
     init(random: RandomStream) { self.random = random }
 
-    /// What a loss of power leaves behind.
+    /// The effect of a power failure on the data in flight.
     struct Tear: Equatable, Sendable {
         enum Fate: CaseIterable, Sendable {
             case kept
             case dropped
             case garbled
         }
-        /// How much of the call still happens, of 8.
+        /// How much of the interrupted call completes, in eighths.
         var eighths = 4
-        /// The fate of all unsynced sectors and names; nil draws for each.
+        /// The fate of all unsynced sectors and names, or nil to draw one for each.
         var fate: Fate?
     }
 
-    // MARK: - Failing
+    // MARK: - Fault injection
 
     private mutating func call(_ name: String, _ file: String) throws(DiskError) {
         if hasLostPower { throw failure(name, file, "the power failed") }
@@ -101,7 +101,8 @@ struct SimulatedDisk: Disk {
         }
         let bytes = files[id]!.bytes
         guard offset + byteCount <= bytes.count else {
-            throw DiskError(kind: .tooShort, call: "read", file: file, reason: "it ends before")
+            throw DiskError(
+                kind: .tooShort, call: "read", file: file, reason: "unexpected end of file")
         }
         return Array(bytes[offset..<offset + byteCount])
     }
@@ -118,7 +119,8 @@ struct SimulatedDisk: Disk {
             link(file, nextFile)
             throw noSpace("create", file)
         }
-        // Power that fails here leaves a file of any size: the call's own sync didn't end.
+        // A power failure here leaves a file of any size, because the call's own sync did not
+        // finish.
         let allocated = hasLostPower ? byteCount * tear.eighths / 8 : byteCount
         files[nextFile] = File(
             bytes: [UInt8](repeating: 0, count: allocated), durableCount: allocated)
@@ -126,7 +128,7 @@ struct SimulatedDisk: Disk {
         try checkPower("create", file)
     }
 
-    /// With zeroes, and synced piece by piece.
+    /// Overwrites an existing file with zeroes. Production code syncs this in chunks.
     private mutating func overwrite(_ file: String, _ id: Int) throws(DiskError) {
         let size = files[id]!.bytes.count
         let written = hasLostPower ? size * tear.eighths / 8 : size
@@ -162,7 +164,7 @@ struct SimulatedDisk: Disk {
         if isFull || missing > 0 { throw noSpace("write", file) }
     }
 
-    /// Bytes that the disk lacks for a file of this size.
+    /// Returns the bytes of disk space that are missing to grow a file to this size.
     private func missingRoom(for size: Int, in id: Int) -> Int {
         guard capacity < .max else { return 0 }
         let growth = size - files[id]!.bytes.count
@@ -192,7 +194,7 @@ struct SimulatedDisk: Disk {
         do throws(DiskError) {
             try call("sync", file)
         } catch {
-            // The pages are clean now, though some never reached the platters (ATC '20).
+            // The pages are now marked clean, although some never reached the disk (ATC '20).
             let losesAll = callCount == failsAtCall
             for sector in files[id]!.unsynced.keys.sorted()
             where losesAll || random.chance(500) {
@@ -233,21 +235,21 @@ struct SimulatedDisk: Disk {
         for id in files.keys.sorted() where !used.contains(id) { files[id] = nil }
     }
 
-    // MARK: - Loss of power and damage
+    // MARK: - Power failure and corruption
 
-    /// Takes a planned loss of power back: the process ended, the machine goes on.
+    /// Cancels a planned power failure, because only the process has ended.
     mutating func endPowerFailure() {
         hasLostPower = false
         powerFailsAtCall = .max
     }
 
-    /// Loses power, with draws from another stream.
+    /// Simulates a power failure, drawing from another random stream.
     mutating func crash(drawingFrom stream: RandomStream) {
         random = stream
         crash()
     }
 
-    /// Loses power: what wasn't synced may be there, may not be, or may be garbage.
+    /// Simulates a power failure: unsynced data is kept, dropped or garbled.
     mutating func crash() {
         crashNames()
         for id in Set(names.values).sorted() {
@@ -261,7 +263,7 @@ struct SimulatedDisk: Disk {
 
     private mutating func crashNames() {
         names = durableNames
-        // File systems keep such changes in order, or lose the later ones; some do neither.
+        // Most file systems persist a prefix of the directory changes, but some persist any subset.
         let inOrder = random.chance(500)
         let kept = random.index(unsyncedNames.count + 1)
         for (position, change) in unsyncedNames.enumerated() {
@@ -284,8 +286,8 @@ struct SimulatedDisk: Disk {
         unsyncedNames.removeAll()
     }
 
-    /// Damages synced bytes for good: flips a bit, zeroes a sector, or puts another sector in its
-    /// place.
+    /// Permanently corrupts a synced sector: flips a bit, zeroes it, or replaces it with another
+    /// sector.
     mutating func rot(_ file: String, sector: Int) {
         guard let id = names[file] else { return }
         let start = sector * Self.sectorBytes

@@ -1,13 +1,13 @@
 import RaftCore
 
-/// The links between members: who can talk, and when a frame arrives.
+/// Decides which members can reach each other and when their frames arrive.
 ///
-/// A link is directed. Members that can talk both ways hold a connection; it has a number, and
-/// what was sent over an older one never arrives.
+/// Links are directed. Members with links in both directions can hold a connection. Connections are
+/// numbered, and a frame sent over an older one never arrives.
 struct SimulatedNetwork {
     private(set) var weather: Scenario.NetworkWeather
     private var random: RandomStream
-    /// Directions that carry nothing, as sender × receiver.
+    /// The links that are cut.
     private var cut: Set<Pair> = []
     private var connections: [Pair: UInt64] = [:]
     private var lastArrival: [Pair: Microseconds] = [:]
@@ -16,7 +16,7 @@ struct SimulatedNetwork {
     struct Pair: Hashable {
         var from: Int
         var to: Int
-        /// The same for both directions.
+        /// The pair in a form that is equal for both directions.
         var unordered: Pair { from < to ? self : Pair(from: to, to: from) }
     }
 
@@ -41,7 +41,7 @@ struct SimulatedNetwork {
         nextConnection += 1
     }
 
-    /// True if there was a connection.
+    /// Closes a connection, and returns whether there was one.
     mutating func disconnect(_ a: Int, _ b: Int) -> Bool {
         connections.removeValue(forKey: Pair(from: a, to: b).unordered) != nil
     }
@@ -52,7 +52,7 @@ struct SimulatedNetwork {
 
     mutating func healAll() { cut.removeAll() }
 
-    /// From now on links only delay.
+    /// Stops losing, duplicating and replaying frames. Only latency remains.
     mutating func calmDown() {
         weather.lossPermille = 0
         weather.duplicationPermille = 0
@@ -60,15 +60,15 @@ struct SimulatedNetwork {
         weather.ficklePermille = 0
     }
 
-    /// Slow links become ordinary ones.
+    /// Resets the latency and faults to their defaults.
     mutating func speedUp() { weather = Scenario.NetworkWeather() }
 
-    /// When the copies of a frame arrive; none when it is lost.
+    /// Returns the arrival time of each copy of a frame, or none if the frame is lost.
     ///
     /// - Parameters:
-    ///   - kind: the frame's first byte.
-    ///   - isConsensus: may be repeated and delayed at will. Other frames are promised to arrive
-    ///     once at most, as over a connection.
+    ///   - kind: The frame's first byte.
+    ///   - isConsensus: Whether this is a Raft frame, which may be duplicated and replayed. Other
+    ///     frames arrive at most once, as over a connection.
     mutating func arrivals(
         from: Int, to: Int, kind: UInt8, isConsensus: Bool, now: Microseconds
     ) -> [Microseconds] {
@@ -93,7 +93,7 @@ struct SimulatedNetwork {
         return arrivals
     }
 
-    /// Time a frame, or the news of a broken connection, is under way.
+    /// Draws the latency of a frame, or of noticing a connection change.
     mutating func delay() -> Microseconds {
         let longest = max(weather.maxDelayMicroseconds, weather.minDelayMicroseconds)
         return random.draw(weather.minDelayMicroseconds...longest)

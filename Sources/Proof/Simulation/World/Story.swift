@@ -1,36 +1,37 @@
 import RaftCore
 import Replica
 
-/// Puts frames into words for a trace.
+/// Describes frames for the trace.
 extension World {
     func describe(_ frame: [UInt8], from: Int, to: Int) -> String {
         guard
             let message = try? PeerCodec.decode(
                 frame, from: MemberID(from + 1), to: MemberID(to + 1))
-        else { return "something unreadable" }
+        else { return "an undecodable frame" }
         return switch message {
         case .raft(let raft, _): "\(describe(raft.body)), term \(raft.term)"
-        case .forward(let term, let envelopes): "\(envelopes.count) writes for term \(term)"
-        case .forwardRefused(let refusal): "refused writes \(refusal.sequences)"
+        case .forward(let term, let envelopes): "forward \(envelopes.count) writes for term \(term)"
+        case .forwardRefused(let refusal): "forwarded writes rejected: \(refusal.sequences)"
         case .leaseCall(let call): "\(call.purpose) lease \(call.lease)"
-        case .memberCall(let call): "change the membership (\(call.kind))"
-        case .stateWanted(let index): "send me your state of \(index) or later"
+        case .memberCall(let call): "membership request (\(call.kind))"
+        case .stateWanted(let index): "snapshot request for index \(index) or later"
         case .placement(let placement, let canLead):
             "priority \(placement.leaderPriority), \(canLead ? "can" : "cannot") lead"
-        case .steppedDown(let term): "I have stepped down in term \(term)"
-        case .leaderHold(let term): "stay the leader of term \(term)"
-        case .memberRefused(_, _, let message): "no change: \(message)"
-        case .leaseAnswer(let answer): "lease answer \(answer.outcome)"
+        case .steppedDown(let term): "stepped down in term \(term)"
+        case .leaderHold(let term): "hold the leadership of term \(term)"
+        case .memberRefused(_, _, let message): "membership request rejected: \(message)"
+        case .leaseAnswer(let answer): "lease response \(answer.outcome)"
         }
     }
 
     private func describe(_ body: Message.Body) -> String {
         switch body {
         case .preVoteRequest(let claim):
-            "would you vote for \(claim.lastIndex)@\(claim.lastTerm)?"
-        case .preVoteResponse(let granted): granted ? "I would vote for you" : "I would not"
-        case .voteRequest(let claim): "vote for \(claim.lastIndex)@\(claim.lastTerm)"
-        case .voteResponse(let granted): granted ? "my vote" : "no vote"
+            "pre-vote request, last entry \(claim.lastIndex)@\(claim.lastTerm)"
+        case .preVoteResponse(let granted): granted ? "pre-vote granted" : "pre-vote rejected"
+        case .voteRequest(let claim):
+            "vote request, last entry \(claim.lastIndex)@\(claim.lastTerm)"
+        case .voteResponse(let granted): granted ? "vote granted" : "vote rejected"
         case .append(let append):
             """
             append \(append.entries.count) after \(append.previous.label), commit \
@@ -38,16 +39,17 @@ extension World {
             """
         case .appendResponse(let response):
             switch response.outcome {
-            case .matched(let index): "have all up to \(index)"
+            case .matched(let index): "append matched \(index)"
             case .rejected(let previous, let hint, let term):
-                "don't have \(previous), try \(hint)@\(term)"
+                "append after \(previous) rejected, hint \(hint)@\(term)"
             }
         case .heartbeat(let heartbeat):
             "heartbeat, commit \(heartbeat.commitIndex), round \(heartbeat.round)"
-        case .heartbeatResponse(let response): "heard round \(response.round)"
-        case .timeoutNow: "take over"
-        case .readIndexRequest: "up to where may I read?"
-        case .readIndexResponse(_, let index): index.map { "read up to \($0)" } ?? "can't say"
+        case .heartbeatResponse(let response): "heartbeat response, round \(response.round)"
+        case .timeoutNow: "timeout now"
+        case .readIndexRequest: "read index request"
+        case .readIndexResponse(_, let index):
+            index.map { "read index \($0)" } ?? "read index unknown"
         }
     }
 }

@@ -1,11 +1,11 @@
 import ByteCoding
 import RaftCore
 
-/// Tells what happens: always as a hash, on demand as a story.
+/// Records the events of a run: always as a hash, and optionally as readable lines.
 struct Trace {
-    /// Over everything that happened so far, in order.
+    /// The hash of all events so far, in order.
     private(set) var hash: UInt64 = 0x51_7C_C1_B7_27_22_0A_95
-    /// Takes each line of the story; nil when nobody listens.
+    /// Receives each line of the trace, if set.
     var listener: ((String) -> Void)?
 
     mutating func note(_ word: UInt64) {

@@ -4,9 +4,9 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Clients act, and are answered.
+/// Sends the clients' requests and checks their responses.
 extension World {
-    /// How long a client waits; longer than a member lets a call wait.
+    /// The client's timeout, which is longer than a member's request timeout.
     var clientPatienceMicroseconds: Microseconds {
         scenario.settings.requestTimeoutMicroseconds + 1_000_000
     }
@@ -20,7 +20,7 @@ extension World {
         }
     }
 
-    /// Members that clients try.
+    /// The members that clients send requests to.
     var reachable: [Int] {
         phase == .faults ? members.indices.filter { members[$0].isRunning } : healed
     }
@@ -40,7 +40,7 @@ extension World {
         let member = members[clients.sessions[session].member]
         var callers = [session]
         if clients.random.chance(150) {
-            // Several clients of a member call at the same moment.
+            // Several clients send to the same member simultaneously.
             callers += idleSessions.filter {
                 $0 != session && clients.sessions[$0].member == member.position
             }
@@ -66,7 +66,7 @@ extension World {
         deliver(.requests(requests), to: member)
     }
 
-    /// One in `share` of all clients that wait for nothing turn to a member at the same moment.
+    /// Makes one in `share` of the idle clients send a request to a member simultaneously.
     func everybodyCalls(_ member: Member, share: Int) {
         guard phase == .faults, member.isRunning else { return }
         let idle = idleSessions
@@ -75,8 +75,8 @@ extension World {
         call(member, from: callers)
     }
 
-    /// A write was acknowledged. If somebody still takes a deposed leader for the leader, clients
-    /// turn there, who know of the write.
+    /// After an acknowledged write, sends requests to members that still follow a deposed leader,
+    /// to provoke stale reads.
     func seekDeposed() {
         guard phase == .faults else { return }
         let leaders = runningMembers.filter { $0.process!.replica.isLeader }
@@ -106,7 +106,7 @@ extension World {
             timeoutMicroseconds: clients.random.chance(200)
                 ? clients.random.draw(UInt64(20_000)...3_500_000) : nil,
             principal: clients.sessions[session].principal,
-            // No draw, which would shift all that follow.
+            // Use a hash, because a random draw would shift all later draws.
             isPersonal: (id &* 0x9e37_79b9_7f4a_7c15) >> 32 % 1_000 < scenario.work.reasonPermille,
             usersFloor: clients.oracle.acknowledgedUsers,
             willsFloor: clients.oracle.model.wills.changeCount,
@@ -115,7 +115,7 @@ extension World {
         clients.sessions[session].call = id
         clients.oracle.invoked(call)
         clients.history.invoked(call)
-        tell("client \(session) asks n\(member.id): \(call.summary) (call \(id))")
+        tell("client \(session) sends to n\(member.id): \(call.summary) (request \(id))")
         schedule(.giveUp(session: session, call: id), in: clientPatienceMicroseconds)
         return call
     }
@@ -137,15 +137,15 @@ extension World {
         guarded { () throws(Violation) in
             switch result {
             case .success(let message):
-                tell("client \(call.session) hears from n\(member.id): done (call \(call.id))")
+                tell("client \(call.session) receives from n\(member.id): ok (request \(call.id))")
                 try clients.oracle.answered(call, message)
                 clients.history.answered(call, message, now: now)
                 if call.isWrite, scenario.work.seeksDeposed { schedule(.deposedSought, in: 0) }
             case .failure(let failure):
                 tell(
                     """
-                    client \(call.session) hears from n\(member.id): \(failure.error.message) \
-                    (call \(call.id))
+                    client \(call.session) receives from n\(member.id): \(failure.error.message) \
+                    (request \(call.id))
                     """)
                 try checkProgress(of: call, failure.error)
                 try checkFailover(of: call, failure.error, at: member)
@@ -162,7 +162,8 @@ extension World {
             call.invokedAt > start, member.boot == call.boot
         {
             guarded { () throws(Violation) in
-                throw Violation("EveryCallIsAnswered", "\(call.summary) waits at n\(member.id)")
+                throw Violation(
+                    "RequestCompletion", "\(call.summary) got no response from n\(member.id)")
             }
             return
         }

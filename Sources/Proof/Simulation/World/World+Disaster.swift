@@ -3,13 +3,16 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Worlds that end in a disaster, and the one that an operator begins with a directory that is left.
+/// Disaster recovery: all data directories but one are lost, and a second run starts from its
+/// restore.
 ///
-/// Whoever's log ends last has all that was acknowledged. Any other will do as well, as far as it goes.
+/// The member with the most recent log must have every acknowledged write. Any other member can be
+/// restored too, up to the end of its log.
 extension World {
-    /// What the survivors of this moment are made into; nil where it doesn't come to that.
+    /// Restores one of the current directories and returns the run that starts from it, or nil if
+    /// this run has no disaster.
     func restoredWorld() -> World? {
-        // A state that changed by itself may be in anybody's snapshots.
+        // Skip runs with state corruption, which may have spread to any member's snapshots.
         guard scenario.endsInDisaster, violation == nil, !members.contains(where: \.wasSpoiled)
         else { return nil }
         var restored: World?
@@ -21,11 +24,15 @@ extension World {
             guard canon.last.index <= survivors[newest].last.index else {
                 throw Violation(
                     "Restoration",
-                    "\(canon.last.label) is committed, and no directory that is left has it")
+                    "\(canon.last.label) is committed, but no surviving directory has it")
             }
             let position = faults.random.chance(700) ? newest : faults.random.index(survivors.count)
             tell(
-                "all is lost but n\(survivors[position].member)'s directory, which is restored")
+                """
+                all directories are lost except n\(survivors[position].member)'s, which is \
+                restored
+                """
+            )
             restored = try world(restoredFrom: &survivors[position])
         }
         return restored
@@ -34,17 +41,17 @@ extension World {
     private struct Survivor {
         var member: MemberID
         var recovered: RecoveredReplica
-        /// Where its log begins, and each entry.
+        /// The log's base, followed by the position of each entry.
         var log: [LogPosition]
         var last: LogPosition { log[log.count - 1] }
 
-        /// As the tool that restores says: the highest term wins, then the highest entry.
+        /// Orders logs as kvctl advises: by the last entry's term, then by its index.
         static func < (a: Survivor, b: Survivor) -> Bool {
             (a.last.term, a.last.index) < (b.last.term, b.last.index)
         }
     }
 
-    /// What is on the disks that are whole, if all lose power now.
+    /// Recovers each intact disk as if it lost power now.
     private func openSurvivors() throws(Violation) -> [Survivor] {
         var survivors: [Survivor] = []
         for member in members where member.isTrustworthy && !member.condition.isHalted {
@@ -54,11 +61,12 @@ extension World {
                     &disk, identity: member.identity, limits: scenario.settings.store,
                     pieces: scenario.settings.snapshotPieces)
                 let log = recovered.logPositions
-                // Who has joined and heard nothing yet has nothing.
+                // A member that has joined but not received a snapshot has no data.
                 guard log[0] != .joining else { continue }
                 survivors.append(Survivor(member: member.id, recovered: recovered, log: log))
             } catch {
-                throw Violation("Restoration", "n\(member.id)'s directory is of no use: \(error)")
+                throw Violation(
+                    "Restoration", "n\(member.id)'s directory cannot be recovered: \(error)")
             }
         }
         return survivors
@@ -69,7 +77,7 @@ extension World {
         // Far beyond 32 bits, as in stores that earlier releases restored.
         let bump: Int64 = 64_311_400_000_000
         let revision = model.revision + bump
-        // Where revisions begin near the largest that there may be (`Genesis`), no room is left.
+        // If revisions started near their maximum (`Genesis`), the bump would overflow.
         guard revision <= 1 << 62 else { return nil }
         var next = Scenario(successorOf: scenario, seed: faults.random.next())
         let state: RestoredState
@@ -78,7 +86,10 @@ extension World {
             guard store.revision == model.revision else {
                 throw Violation(
                     "Restoration",
-                    "n\(survivor.member) had revision \(model.revision), and \(store.revision) is left"
+                    """
+                    n\(survivor.member) restored revision \(store.revision) instead of \
+                    \(model.revision)
+                    """
                 )
             }
             state = try store.restored(
@@ -87,7 +98,7 @@ extension World {
         } catch let violation as Violation {
             throw violation
         } catch {
-            throw Violation("Restoration", "n\(survivor.member) can't be restored: \(error)")
+            throw Violation("Restoration", "n\(survivor.member) cannot be restored: \(error)")
         }
         model.restore(
             at: revision, quota: next.settings.store.quotaBytes,
@@ -97,27 +108,29 @@ extension World {
         return World(seed: seed, scenario: next)
     }
 
-    /// What a survivor's whole log comes to, known as committed or not.
+    /// Returns the model after a survivor's whole log, including uncommitted entries.
     private func expectation(of survivor: Survivor) throws(Violation) -> Model {
         var model = scenario.genesis.model(scenario.settings.store)
         let log = survivor.log
         for index in scenario.genesis.position.index + 1..<survivor.last.index + 1 {
-            // What is compacted was committed.
+            // Compacted entries were committed, so take them from the committed history.
             let own = index > log[0].index ? log[Int(index - log[0].index)] : nil
             guard let position = own ?? canon.position(at: index) else {
-                throw Violation("Restoration", "a snapshot covers \(index), which isn't committed")
+                throw Violation("Restoration", "a snapshot covers \(index), which is not committed")
             }
             do {
                 let envelope = try Envelope(decoding: entryBytes(position))
                 _ = try model.apply(envelope, term: position.term)
             } catch {
-                throw Violation("Restoration", "entry \(position.label) can't be read: \(error)")
+                throw Violation(
+                    "Restoration", "entry \(position.label) cannot be decoded: \(error)")
             }
         }
         return model
     }
 
-    /// The power may fail in the middle: what is there then counts as nothing, or is complete.
+    /// Checks that a restore interrupted by a power failure leaves either an empty directory or a
+    /// complete one.
     private func interruptRestoration(_ scenario: Scenario) throws(Violation) {
         var disk = SimulatedDisk(random: faults.random.forked(faults.random.next()))
         disk.powerFailsAtCall = faults.random.draw(1...12)
@@ -139,26 +152,26 @@ extension World {
                 pieces: scenario.settings.snapshotPieces)
         } catch {
             throw Violation(
-                "Restoration", "what an interrupted restore left can't be used: \(error)")
+                "Restoration", "an interrupted restore left an unusable directory: \(error)")
         }
     }
 }
 
 extension Scenario {
-    /// A short one for the world after a disaster, with the keys of the one before.
+    /// Creates a short scenario for the run after a disaster, with the previous run's keys.
     fileprivate init(successorOf former: Scenario, seed: UInt64) {
         self.init(withFaults: seed)
         faultMicroseconds = min(faultMicroseconds, 10_000_000)
         endsInDisaster = false
         learners = 0
         settings.store = StoreLimits()
-        // Few vote at first: no quorum would be left whole.
+        // There are few voters at first, so corruption would leave no intact quorum.
         disk.rots = false
-        // The first release can't restore.
+        // The first release cannot restore.
         machine.upgradeEveryMicroseconds = 0
         work.keys = former.work.keys
         work.hasRules = former.work.hasRules
-        // An order is looked for of keys that begin empty.
+        // The linearizability check assumes that keys start empty.
         if work.singleKeysOnly {
             work.singleKeysOnly = false
             work.weights = CallWeights()
@@ -166,8 +179,8 @@ extension Scenario {
         work.weights.users = former.work.weights.users
     }
 
-    /// The members that a cluster begins with: after a restore one votes, and the others when they have
-    /// caught up.
+    /// Returns the initial membership. After a restore, one member is a voter, and the others
+    /// become voters once they have caught up.
     func founders(isRestored: Bool) -> MembershipRecord {
         MembershipRecord(
             members: (1...members + learners).map {

@@ -2,7 +2,7 @@ import DurableLog
 import RaftCore
 import Replica
 
-/// Disks at work: lanes side by side, operations of a lane one after the other.
+/// Runs disk operations. Lanes run in parallel, and the operations of one lane run in order.
 extension World {
     func enqueue(_ operation: DiskOperation, of member: Member) {
         let lane = Member.lane(operation.lane)
@@ -25,7 +25,7 @@ extension World {
         schedule(.disk(member: member.position, boot: member.boot, lane: lane), in: delay)
     }
 
-    /// Whether an operation takes files away that may still be wanted.
+    /// Whether an operation removes or renames a file that may still be needed.
     private func takesAFileAway(_ operation: DiskOperation) -> Bool {
         switch operation.steps.first {
         case .remove, .rename: true
@@ -33,7 +33,7 @@ extension World {
         }
     }
 
-    /// What a slow disk takes for an operation at most.
+    /// The maximum latency of an operation on a slow disk.
     private static let slowestMicroseconds: Microseconds = 600_000
 
     func diskFinished(_ member: Member, boot: UInt64, lane: Int, _ event: Event) {
@@ -52,7 +52,7 @@ extension World {
         deliver(.diskCompleted(completion), to: member)
     }
 
-    /// Makes the first `steps` calls of an operation and keeps the account of the platters.
+    /// Performs the first `steps` calls of an operation and updates the model of the durable log.
     func perform(_ operation: DiskOperation, steps: Int, on member: Member) -> DiskCompletion {
         var buffers: [[UInt8]] = []
         for step in operation.steps.prefix(steps) {
@@ -86,7 +86,8 @@ extension World {
         return DiskCompletion(operation: operation.id, result: .success(buffers))
     }
 
-    /// Also a write that failed may have left its records there.
+    /// Records a batch even if its write failed, because its records may still have reached the
+    /// disk.
     private func noteWritten(_ batch: LogInspection.Batch, of member: Member) {
         guard !member.isOutdated else { return }
         guarded { () throws(Violation) in
@@ -112,19 +113,21 @@ extension World {
         }
         switch outcome {
         case .written: tell("n\(member.id) wrote a snapshot at \(job.base.index)")
-        case .failed(_, let error): tell("n\(member.id) wrote no snapshot: \(error)")
+        case .failed(_, let error): tell("n\(member.id) failed to write a snapshot: \(error)")
         }
         deliver(.snapshotWritten(outcome), to: member)
     }
 
-    /// Copies a snapshot to a peer, as the snapshot link does: aside, synced, renamed.
+    /// Copies a snapshot to a peer as production does: into a temporary file, which is synced and
+    /// renamed.
     func transfer(
         _ file: String, term: Term, from: Member, boot: UInt64, to: Member, _ event: Event
     ) {
         guard from.boot == boot, from.isRunning else { return }
         if isPutOff(event, from) || isPutOff(event, to) { return }
         var succeeded = false
-        // Otherwise most would soon have the same wrong state, and be right.
+        // Do not spread corrupt state, or it would soon be the majority's and be considered
+        // correct.
         if to.isRunning, !from.isSpoiled, network.canConnect(from.position, to.position),
             let snapshot = from.readSnapshot(file, term: term)
         {
@@ -133,7 +136,7 @@ extension World {
         deliver(.snapshotSent(to: to.id, succeeded: succeeded), to: from)
     }
 
-    /// The sender of a snapshot missed the answer and sent it once more.
+    /// Delivers the last snapshot again, as if its sender had missed the acknowledgement.
     func receiveAgain(_ member: Member) {
         guard let snapshot = member.received,
             let sender = members[snapshot.sender].process, sender.replica.isLeader,
@@ -143,9 +146,9 @@ extension World {
         _ = receive(snapshot, at: member)
     }
 
-    /// Stores a snapshot and tells the member. Returns whether it could be stored.
+    /// Stores a snapshot and notifies the member. Returns whether the snapshot was stored.
     private func receive(_ snapshot: Member.ReceivedSnapshot, at member: Member) -> Bool {
-        // A snapshot has a connection of its own, whose hello comes first.
+        // A snapshot has its own connection, whose hello arrives first.
         tellRecord(of: member, by: snapshot.sender)
         guard member.isRunning else { return false }
         let loaded = store(snapshot, on: member)
@@ -175,7 +178,7 @@ extension World {
                 snapshot.file, from: &member.disk, clusterID: member.identity.clusterID,
                 limits: scenario.settings.store, pieces: scenario.settings.snapshotPieces)
         } catch {
-            tell("n\(member.id) couldn't take \(snapshot.file): \(error)")
+            tell("n\(member.id) failed to store \(snapshot.file): \(error)")
             try? member.disk.remove(SnapshotName.incoming)
             return nil
         }

@@ -4,7 +4,7 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Carries out what a member wants done.
+/// Executes the effects of replicas.
 extension World {
     func carryOut(_ effect: ReplicaEffect, of member: Member) {
         switch effect {
@@ -24,7 +24,8 @@ extension World {
         case .peerFault(let peer, let fault):
             guarded { () throws(Violation) in
                 throw Violation(
-                    "NoFalseAlarms", "\(member.id) blames \(peer), which is honest: \(fault.reason)"
+                    "NoFalseAlarms",
+                    "\(member.id) reports a false protocol violation by \(peer): \(fault.reason)"
                 )
             }
         case .disk(let operation): enqueue(operation, of: member)
@@ -41,13 +42,13 @@ extension World {
             }
         case .doubtChanged(let reason): doubtChanged(reason, of: member)
         case .writeSnapshot(let job):
-            tell("n\(member.id) begins a snapshot at \(job.base.index)")
+            tell("n\(member.id) starts a snapshot at \(job.base.index)")
             member.snapshotJob = job
             schedule(
                 .snapshot(member: member.position, boot: member.boot),
                 in: random.draw(scenario.disk.snapshotMicroseconds))
         case .runStoreJob(let job):
-            // Now and then it outlasts an election.
+            // Occasionally the job outlasts an election.
             let longest: UInt64 = rangeRandom.chance(10) ? 1_500_000 : 3_000
             // The membership changes while apply lags.
             if longest > 3_000, scenario.machine.membershipEveryMicroseconds > 0,
@@ -67,7 +68,7 @@ extension World {
                     from: member.position, boot: member.boot, to: Int(peer) - 1, file: file,
                     term: term), in: random.draw(weather.snapshotMicroseconds))
         case .peerTooOld(let peer):
-            tell("n\(member.id) says that n\(peer) needs a newer program")
+            tell("n\(member.id) reports that n\(peer) needs an upgrade")
             if phase == .faults { upgrade(members[Int(peer) - 1]) }
         case .leaderChanged(let leader, let term):
             if leader == member.id { newestLeadership = now }
@@ -93,7 +94,9 @@ extension World {
             tell("n\(member.id) compacts to \(compaction.revision), for \(compaction.reason)")
         case .roomChanged(let shortage):
             preferredTransfers.observeDisk(of: member.id, isFull: shortage != nil, now: now)
-            tell("n\(member.id) \(shortage == nil ? "has room for its log again" : "has no room")")
+            tell(
+                "n\(member.id) \(shortage == nil ? "has disk space again" : "is out of disk space")"
+            )
         case .stop(let failure): stopped(member, failure)
         }
     }
@@ -104,11 +107,11 @@ extension World {
         case .log(.disk(let error)):
             guarded { () throws(Violation) in
                 guard error.kind != .noSpace || member.disk.isFull else {
-                    throw Violation("FullDisk", "a full disk ended \(member.id): \(error)")
+                    throw Violation("FullDisk", "a full disk stopped \(member.id): \(error)")
                 }
             }
-            // As planted. The process ends, its machine goes on; somebody starts it again.
-            // By then somebody has made room on its disk.
+            // This was an injected fault. Only the process ends; it is restarted after disk space
+            // has been freed.
             crash(member, losesPower: false)
             member.disk.isFull = false
             let delay = random.draw(UInt64(50_000)...3_000_000)
@@ -118,10 +121,11 @@ extension World {
             member.condition = .halted("\(error)")
             guard !member.isDamaged else { return }
             guarded { () throws(Violation) in
-                throw Violation("NoFalseAlarms", "\(member.id) found damage in its log: \(error)")
+                throw Violation(
+                    "NoFalseAlarms", "\(member.id) reported false corruption in its log: \(error)")
             }
         case .unreadableEntry where member.rulesVersion < ClusterRules.newestVersion:
-            // It went back while nobody had noticed, and the others went on.
+            // The member was downgraded unnoticed, and the cluster version has risen since.
             upgrade(member)
         case .outdatedDirectory where member.isOutdated:
             crash(member, losesPower: false)
@@ -141,7 +145,7 @@ extension World {
         else { return }
         checkOutdated(member, sending: frame, to: receiver)
         noteInTrace(frame)
-        // Consensus frames have tags below those of the replica's own.
+        // Raft frames have lower tags than the replica's own frames.
         let isConsensus = frame[0] < 32
         if Self.promises.contains(frame[0]) { observe(frame, from: member, to: receiver) }
         if frame[0] == Self.orderToTakeOver, let delay = delayOfOrder(from: member, to: receiver) {
@@ -163,10 +167,11 @@ extension World {
         }
     }
 
-    /// Answers of followers: to appends, votes, heartbeats and questions for the commit index.
+    /// The tags of responses to appends, vote requests, heartbeats and read index requests.
     private static let answers: [UInt8] = [4, 6, 8, 11]
 
-    /// Keeps an answer back until its receiver's place has changed, or for long.
+    /// Randomly holds a response back until its receiver sees a leader change or a long timeout
+    /// passes. Returns whether it did.
     private func isHeldBack(
         _ frame: [UInt8], from member: Member, to receiver: Int, connection: UInt64
     ) -> Bool {
@@ -188,11 +193,11 @@ extension World {
         }
     }
 
-    /// Kinds of frame that bind whoever sends them: votes asked for and given, answers to a leader,
-    /// orders to take over. Only these are looked into.
+    /// The tags of frames that commit their sender: vote requests, votes, responses to a leader and
+    /// `timeoutNow`. The checks decode only these.
     private static let promises: [UInt8] = [3, 4, 6, 8, 9]
 
-    /// Answers to appends and heartbeats; the term stands behind the kind.
+    /// The tags of responses to appends and heartbeats. The term follows the tag.
     private static let signsOfLife: [UInt8] = [6, 8]
 
     private static let orderToTakeOver: UInt8 = 9
@@ -204,7 +209,7 @@ extension World {
             case .raft(let message, _) = decoded
         else {
             guarded { () throws(Violation) in
-                throw Violation("NoFalseAlarms", "\(member.id) sent a frame nobody can read")
+                throw Violation("NoFalseAlarms", "\(member.id) sent an undecodable frame")
             }
             return
         }
@@ -216,7 +221,7 @@ extension World {
         guard member.isRunning else { return }
         if isPutOff(event, member) { return }
         if network.connection(from, to) != connection {
-            // The past of a link may come up again where links are no connections.
+            // On an unordered network, Raft frames from an old connection may still arrive.
             guard bytes[0] < 32, !network.weather.keepsOrder, phase == .faults else { return }
         }
         tell("n\(from + 1) → n\(to + 1): \(describe(bytes, from: from, to: to))")
@@ -228,7 +233,7 @@ extension World {
         deliver(.peerFrame(MemberID(from + 1), bytes), to: member)
     }
 
-    /// Opens the connection between two members, if it can be.
+    /// Connects two members if both are running and can reach each other.
     func connect(_ a: Int, _ b: Int) {
         guard members[a].isRunning, members[b].isRunning, network.canConnect(a, b),
             network.connection(a, b) == nil
@@ -241,7 +246,7 @@ extension World {
         }
     }
 
-    /// Breaks a connection; both sides notice, and try again after a while.
+    /// Resets a connection. Both sides notice and reconnect after a delay.
     func reset(_ a: Int, _ b: Int) {
         withdrawCopies()
         guard network.disconnect(a, b) else { return }

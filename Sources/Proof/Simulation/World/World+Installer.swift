@@ -32,7 +32,7 @@ struct Installer {
 }
 
 extension Scenario {
-    /// One seed in so many is a steady run.
+    /// One in this many seeds is a run without faults.
     static let steadySeeds: UInt64 = 25
 
     /// A run without faults, in which every request must succeed. In most, the round trip stays at
@@ -74,7 +74,7 @@ extension World {
             guard phase == .faults else { throw Violation("Progress", "\(step) never took effect") }
             for voter in leadingMember?.process?.replica.configuration.voters ?? []
             where !members[Int(voter) - 1].isRunning {
-                throw Violation("Progress", "n\(voter) votes, and was never started")
+                throw Violation("Progress", "n\(voter) became a voter before it started")
             }
         }
         schedule(.installer, in: faults.random.draw(1...max(10_000, network.delay() / 2)))

@@ -1,13 +1,14 @@
 import RaftCore
 import Replica
 
-/// Directories that are lost, and such that come back as they once were.
+/// Data directories that are lost, or rolled back to a stale copy.
 extension World {
-    /// Destroys a whole directory. The operator removes the member some time and adds another under a
-    /// new id.
+    /// Destroys a data directory. The operator later removes the member and adds another with a new
+    /// ID.
     func wipe() {
         guard let victim = faults.random.pick(runningMembers), mayLose(victim) else { return }
-        // An unchecked change may still be waiting that makes it the second of two voters.
+        // An unchecked membership change may still be pending that makes the victim the second of
+        // two voters.
         if let leader = leadingMember?.process, leader.replica.configuration.voters.count == 1,
             !leader.replica.configuration.contains(victim.id),
             !leader.replica.removedMemberIDs.contains(victim.id)
@@ -16,17 +17,17 @@ extension World {
         }
         tell("n\(victim.id)'s disk is lost")
         crash(victim, losesPower: true)
-        // Its account stays: what it acknowledged it held when it said so.
+        // Keep the model of its durable log: the entries were durable when it acknowledged them.
         victim.condition = .halted("its disk was lost")
     }
 
-    /// Copies what is on a member's disk, or brings such a copy back.
+    /// Copies a member's disk, or rolls the disk back to such a copy.
     func copyOrBringBack() {
         guard let victim = faults.random.pick(runningMembers) else { return }
         if bringBackCopy(of: victim) || victim.isOutdated { return }
         copyDirectory(of: victim)
         guard faults.random.chance(300) else { return }
-        // A restart may be all that the copy lacks.
+        // Test a copy that differs only by one restart.
         crash(victim, losesPower: false)
         let start = faults.random.draw(UInt64(1_000)...30_000)
         schedule(.start(member: victim.position), in: start)
@@ -42,16 +43,16 @@ extension World {
             peers: process.replica.configuration.members.filter { $0 != member.id })
     }
 
-    /// Brings an older copy of a directory back, if somebody can tell. Whatever the member promised since is
-    /// gone, so it must not take part in anything.
+    /// Rolls a directory back to its copy, provided that a peer can detect it. The member loses its
+    /// later votes and acknowledgements, so it must not participate.
     @discardableResult
     func bringBackCopy(of victim: Member) -> Bool {
         guard let copy = victim.copy, !victim.isOutdated, mayLose(victim),
             let isBarelyNoticed = isNoticed(copy, of: victim)
         else { return false }
         tell(
-            "n\(victim.id)'s directory goes back to \(copy.lastIndex), which "
-                + (isBarelyNoticed ? "some know" : "all know"))
+            "n\(victim.id)'s directory is rolled back to \(copy.lastIndex), which "
+                + (isBarelyNoticed ? "some peers can detect" : "all peers can detect"))
         crash(victim, losesPower: true)
         victim.disk = copy.disk
         victim.disk.crash()
@@ -62,8 +63,8 @@ extension World {
         return true
     }
 
-    /// Who was away knows less than the others, and may be the first to reach a copy from the time when it
-    /// went.
+    /// Sometimes copies another member's directory when a member goes down. The member that was
+    /// down has stale records, and may be the first to connect after that directory is rolled back.
     func copyDirectory(beside member: Member) {
         let others = runningMembers.filter { $0 !== member && !$0.isOutdated }
         if scenario.machine.membershipEveryMicroseconds > 0, faults.random.chance(300),
@@ -80,10 +81,11 @@ extension World {
         }
     }
 
-    /// Whether the members have on record what a copy lacks: false if everybody does, true if it takes one
-    /// whom the copy knows and can reach. What nobody present knows goes unnoticed: nil.
+    /// Returns false if every peer's record exposes the copy as stale, and true if only some do,
+    /// including one that the copy knows and can reach. Returns nil if the rollback could go
+    /// undetected.
     private func isNoticed(_ copy: Member.Copy, of member: Member) -> Bool? {
-        // Of a removed member nothing is on record.
+        // Peers keep no record of a removed member.
         guard leadingMember?.process?.replica.configuration.contains(member.id) ?? false else {
             return nil
         }
@@ -106,12 +108,13 @@ extension World {
         return record.start > copy.start || record.heldIndex > copy.lastIndex
     }
 
-    /// Something else is about to fail: a copy that might go unnoticed by that is taken away first.
+    /// Stops the members with stale directories that the next fault could leave undetected.
     func withdrawCopies() {
         for member in members where member.isBarelyNoticed && member.isRunning { withdraw(member) }
     }
 
-    /// The same when a member has come back without what it had heard of a copy.
+    /// Stops the members with stale directories that a newly started member has no record to
+    /// detect.
     func withdrawCopies(unknownTo other: Member) {
         for member in members where member.isOutdated && member.isRunning {
             if !knows(other, that: member.copy!, isOldFor: member) { withdraw(member) }
@@ -121,17 +124,17 @@ extension World {
     private func withdraw(_ copy: Member) {
         copy.isBarelyNoticed = false
         crash(copy, losesPower: false)
-        copy.condition = .halted("an older copy was taken away")
+        copy.condition = .halted("its stale directory was withdrawn")
     }
 
-    /// Whether a majority of the voters stays whole without this member.
+    /// Whether a majority of the voters stays intact without this member.
     ///
-    /// The leader's voters are those of a committed configuration: one that only it has is gone with
-    /// its disk, and those that remain may be no majority of the one before. A majority stays in each
-    /// configuration that a member goes by, committed or not: who has the newest log may be the only
-    /// one to have it, and then needs the votes that it names. While founders become voters one by one, two
-    /// of them need each other. A request to change the voters may wait at any member, so nobody is
-    /// lost until it has ended.
+    /// The leader's configuration must be committed: an uncommitted one can be lost with the
+    /// leader's disk, and the remaining members may not be a majority of the previous one. A
+    /// majority must also remain in every configuration in use, committed or not, because the
+    /// member with the newest log needs the votes of its own configuration. While staging members
+    /// become voters one by one, two voters depend on each other. A membership request may be
+    /// pending at any member, so no member is lost until all have ended.
     func mayLose(_ victim: Member) -> Bool {
         guard let leader = leadingMember,
             clients.membershipRequests.values.allSatisfy({ $0 < now }),
@@ -140,7 +143,7 @@ extension World {
             members.allSatisfy({ $0.isRunning || $0.condition.isHalted })
         else { return false }
         return runningMembers.allSatisfy { member in
-            // The promotion of a learner may be on its way.
+            // Count the victim as a voter, because its promotion may be in flight.
             let voters = Set(member.process!.replica.configuration.voters + [victim.id])
             let lost = voters.count {
                 let voter = members[Int($0) - 1]
@@ -150,7 +153,7 @@ extension World {
         }
     }
 
-    /// A peer says what it has on record of a member's directory, before anything else on a connection.
+    /// Delivers a peer's record of a member's directory, as the first message on a connection.
     func introduce(_ peer: Int, to member: Member) {
         guard let connection = network.connection(member.position, peer),
             member.introductions.updateValue(connection, forKey: peer) != connection
@@ -165,15 +168,15 @@ extension World {
         deliver(.directoryRecord(record), to: member)
     }
 
-    /// An old copy has something to say to a peer that knows it for one.
+    /// Checks a frame that a member with a stale directory sends to a peer that can detect it.
     func checkOutdated(_ member: Member, sending frame: [UInt8], to receiver: Int) {
         guard member.isOutdated else { return }
         // A peer has no record of a member that it has removed.
         if members[receiver].process?.replica.removedMemberIDs.contains(member.id) == true {
             return
         }
-        // Neither its zone and priority nor denying that it leads depends on the directory. A refusal
-        // is about a request to this very process, which has proposed nothing.
+        // Its zone and priority, and denying that it leads, do not depend on the directory. A
+        // rejection concerns a request to this process, which has proposed nothing.
         switch try? PeerCodec.decode(frame, from: member.id, to: 0) {
         case .placement, .forwardRefused, .memberRefused: return
         case .leaseAnswer(let answer): if case .notLeader = answer.outcome { return }
@@ -181,7 +184,8 @@ extension World {
             break
         }
         guarded { () throws(Violation) in
-            throw Violation("OldCopiesStayOut", "\(member.id) takes part with an older directory")
+            throw Violation(
+                "StaleDirectoryExclusion", "\(member.id) participates with a stale directory")
         }
     }
 }

@@ -2,7 +2,7 @@ import EtcdWire
 import RaftCore
 import Replica
 
-/// Greedy clients, memory pressure and hung disks, and what members promise under them.
+/// Greedy clients, memory pressure and hung disks, and the guarantees that hold under them.
 extension World {
     /// Every other session shares one connection, which is the greedy client.
     static func client(ofSession session: Int) -> ClientID {
@@ -18,7 +18,8 @@ extension World {
         victim.diskStallsUntil = min(now + duration, scenario.faultMicroseconds)
     }
 
-    /// Acts as the server's memory budget: it is used up, or one client does not read.
+    /// Simulates the server's memory budget, which is either exhausted or pauses one client that
+    /// does not read.
     func applyPressure() {
         guard let member = faults.random.pick(runningMembers), let process = member.process
         else { return }
@@ -29,7 +30,7 @@ extension World {
             process.pausedClients.insert(client)
             deliver(.clientPaused(client), to: member)
         } else {
-            tell("n\(member.id)'s memory budget is used up")
+            tell("n\(member.id)'s memory budget is exhausted")
             process.isMemoryFull = true
             deliver(.memoryFull(true), to: member)
         }
@@ -49,9 +50,10 @@ extension World {
         }
     }
 
-    /// No range is read for a paused client, and no large one while the budget is used up.
+    /// Checks that no range is served to a paused client, and no large range while the budget is
+    /// exhausted.
     ///
-    /// - Parameter message: nil for a response that is read in steps.
+    /// - Parameter message: The response, or nil if it is streamed in steps.
     func checkMemoryBudget(serving request: RequestID, _ message: [UInt8]?, at member: Member) {
         // The limit is an estimate that leaves out headers and field tags.
         let smallBytes: Int = 2 * 64 * scenario.settings.scheduling.smallRequestWork + 100
@@ -61,20 +63,21 @@ extension World {
                 || process.isMemoryFull && message?.count ?? .max > smallBytes
         else { return }
         guarded { () throws(Violation) in
-            throw Violation("MemoryBudget", "\(call.summary) is served without memory for it")
+            throw Violation("MemoryBudget", "\(call.summary) is served despite the memory budget")
         }
     }
 
-    /// A change of leaders fails no write before its deadline, unless its member needed a snapshot.
+    /// Checks that a leader change fails no write before its deadline, unless its member received a
+    /// snapshot.
     func checkFailover(of call: Call, _ error: EtcdError, at member: Member) throws(Violation) {
         let patience: Microseconds = min(
             call.timeoutMicroseconds ?? .max, scenario.settings.requestTimeoutMicroseconds)
-        // Half of it is far from the deadline on any clock that does not jump.
+        // Half of the timeout is well before the deadline on any clock that does not jump.
         guard call.isWrite, error == .timeoutDueToLeaderFailure,
             now < call.invokedAt + patience / 2,
             !scenario.machine.jumps, !members.contains(where: \.wasSpoiled),
             member.process?.lastSnapshotReceived ?? .max < call.invokedAt
         else { return }
-        throw Violation("Failover", "\(call.summary) failed although it could be offered again")
+        throw Violation("Failover", "\(call.summary) failed although it could be retried")
     }
 }

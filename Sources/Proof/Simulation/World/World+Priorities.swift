@@ -25,8 +25,8 @@ extension World {
         }
     }
 
-    /// In the quiet at the end, leadership settles on a preferred member. It returns there in time
-    /// after a transfer, but not while an operator's choice holds.
+    /// Checks at the end of a run that leadership settles on a preferred member. It must return
+    /// there in time after a transfer, but not while a manual transfer holds.
     func checkPreferredLeader() {
         guard violation == nil, !scenario.priorities.isEmpty,
             let configuration = healedLeader?.process?.replica.configuration
@@ -53,7 +53,8 @@ extension World {
         expectLeader(ofPriority: best, within: 2 * Self.returnElectionTimeouts)
     }
 
-    /// A member of at least this priority must come to lead in time, and then stay.
+    /// Checks that a member of at least this priority becomes the leader in time and stays the
+    /// leader.
     private func expectLeader(ofPriority best: UInt8, within electionTimeouts: Microseconds) {
         var isPreferred: Bool { healedLeader.map { priority(of: $0) >= best } ?? false }
         for _ in 0..<electionTimeouts where !isPreferred { run(electionTimeouts: 1) }

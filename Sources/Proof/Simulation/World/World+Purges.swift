@@ -3,8 +3,8 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Purges of the change history, by every kind of user. The model has no change history, so it judges
-/// only the permission; the state hashes show whether all members purge alike.
+/// Purges of the change history, by every kind of user. The model has no change history, so it
+/// checks only the permission. The state hashes verify that all members purge the same records.
 extension World {
     func purgeHistory() {
         guard let member = faults.random.pick(runningMembers) else { return }
@@ -17,7 +17,7 @@ extension World {
         WireWriter.appendString(1, key, to: &body)
         WireWriter.appendUInt64(Call.idField, id, to: &body)
         clients.purges[id] = .sent
-        tell("somebody asks n\(member.id) to purge \(key) (call \(id))")
+        tell("a client asks n\(member.id) to purge \(key) (request \(id))")
         deliver(
             .requests([ClientRequest(id: id, kind: .memory(.purge), body: body, principal: caller)]
             ),
@@ -27,7 +27,7 @@ extension World {
     func purgeCommitted(_ envelope: Envelope) throws(Violation) {
         guard let id = Call.id(inBody: envelope.body) else { return }
         guard clients.purges[id] == .sent else {
-            throw Violation("Purges", "call \(id) is committed twice")
+            throw Violation("Purges", "request \(id) committed twice")
         }
         clients.purges[id] = .committed(
             denial: clients.oracle.model.users.refusal(of: [.root], by: envelope.caller))
@@ -39,10 +39,10 @@ extension World {
         guard let state = clients.purges[request] else { return }
         switch result {
         case .success where state != .committed(denial: nil):
-            throw Violation("Purges", "call \(request) succeeded, although it is \(state)")
+            throw Violation("Purges", "request \(request) succeeded, although it is \(state)")
         case .failure(let failure)
         where failure.error.isAboutRights && state == .committed(denial: nil):
-            throw Violation("Purges", "call \(request) of root was denied")
+            throw Violation("Purges", "root's request \(request) was denied")
         case .success, .failure: break
         }
     }

@@ -3,19 +3,19 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Large ranges, read as a shell reads them: step by step, while the world goes on.
+/// Streams large ranges as the server does: in steps that interleave with other events.
 extension World {
     func beginRange(
         _ request: RequestID, _ range: LargeResponse, _ view: StoreView, of member: Member
     ) {
-        tell("n\(member.id) begins to read a large range at \(range.revision) (call \(request))")
+        tell("n\(member.id) starts a large range at \(range.revision) (request \(request))")
         member.process?.ranges.start(request, range, on: view)
         member.process?.rangeBytes[request] = []
         scheduleStep(request, member)
     }
 
     private func scheduleStep(_ request: RequestID, _ member: Member) {
-        // Now and then a client is slow.
+        // Occasionally the client is slow.
         let longest: UInt64 = rangeRandom.chance(50) ? 300_000 : 2_000
         schedule(
             .range(member: member.position, boot: member.boot, request),
@@ -26,13 +26,13 @@ extension World {
         guard member.boot == boot, let process = member.process else { return }
         if isPutOff(event, member) { return }
         if rangeRandom.chance(30) { process.ranges.sweep(isIdle: rangeRandom.chance(300)) }
-        // Its client took so long that a compaction can't wait for it any more.
+        // Simulate a client so slow that its view is released, and a compaction can overtake it.
         if rangeRandom.chance(3) {
             for _ in 0...RangeReaders.heldSweeps { process.ranges.sweep(isIdle: false) }
         }
         if rangeRandom.chance(300) { process.ranges.use(process.replica.view()) }
         do throws(EtcdError) {
-            // Where there is much to read, in larger steps: clients don't wait for ever.
+            // Use larger steps for many keys, so that the client does not time out.
             let keys = scenario.work.keys
             let step = try process.ranges.step(
                 request, visits: rangeRandom.draw(1...max(6, keys / 10)),
@@ -47,8 +47,8 @@ extension World {
             scheduleStep(request, member)
         } catch {
             process.endRange(request)
-            tell("n\(member.id) can't go on with call \(request): \(error.message)")
-            // To the client it is a stream that was cut off.
+            tell("n\(member.id) aborts request \(request): \(error.message)")
+            // The client sees a stream reset.
             guard let call = clients.calls.removeValue(forKey: request) else { return }
             clients.sessions[call.session].call = nil
             clients.oracle.abandoned(call)
@@ -64,7 +64,7 @@ extension World {
 }
 
 extension Member.Process {
-    /// The client gave a range up.
+    /// Ends a range that was abandoned or has failed.
     func endRange(_ request: RequestID) {
         ranges.end(request)
         rangeBytes[request] = nil

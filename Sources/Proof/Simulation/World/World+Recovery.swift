@@ -3,19 +3,19 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Watches whether the healed majority serves again in time.
+/// Tracks whether the healed majority serves requests again in time.
 struct RecoveryWatch {
     enum Probe: CaseIterable {
         case read
         case write
     }
-    /// What the write of a probe adds to the map.
+    /// The bytes that a probe's write adds to the store.
     static let writeBytes = Model.versionBytes + UInt64("probe".utf8.count)
     let start: Microseconds
     let deadline: Microseconds
     private var probes: [RequestID: (member: Int, kind: Probe)] = [:]
     private var served: [Int: Set<Probe>] = [:]
-    /// When a probe that is still unanswered was last sent, by member.
+    /// The send time of each member's latest pending probe.
     private var lastSent: [Int: [Probe: Microseconds]] = [:]
 
     init(start: Microseconds, deadline: Microseconds) {
@@ -30,10 +30,10 @@ struct RecoveryWatch {
         lastSent[member, default: [:]][kind] = time
     }
 
-    /// When the probe was sent that a member may still be working on.
+    /// Returns the send time of a member's pending probe, if there is one.
     func lastSent(_ kind: Probe, to member: Int) -> Microseconds? { lastSent[member]?[kind] }
 
-    /// - Parameter refusals: errors that a member in good health answers here.
+    /// - Parameter refusals: The errors that a healthy member may return in this run.
     mutating func answered(
         _ request: RequestID, _ result: Result<[UInt8], RequestFailure>, refusals: [EtcdError]
     ) {
@@ -41,14 +41,14 @@ struct RecoveryWatch {
         lastSent[member]?[kind] = nil
         switch result {
         case .success: served[member, default: []].insert(kind)
-        // A refusal that is due is an answer, too.
+        // An expected rejection also proves that the member serves.
         case .failure(let failure) where refusals.contains(failure.error):
             served[member, default: []].insert(kind)
         case .failure: break
         }
     }
 
-    /// What a member hasn't answered yet.
+    /// Returns the kinds of probes that a member has not served yet.
     func owed(by member: Int) -> [Probe] {
         Probe.allCases.filter { !(served[member]?.contains($0) ?? false) }
     }
@@ -68,20 +68,20 @@ extension RecoveryWatch.Probe {
     }
 }
 
-/// The end of a run: a majority is healed for good, and all others stay broken.
+/// The end of a run: a majority is healed permanently, and all other members stay broken.
 extension World {
-    /// A majority must serve within so many election timeouts.
+    /// The number of election timeouts within which the majority must serve.
     static let recoveryElectionTimeouts: Microseconds = 10
 
     func heal() {
         guard violation == nil else { return }
         phase = .recovery
-        // Leases and last wills are gone by the end of the run.
+        // Check now, because leases and last wills are gone by the end of the run.
         if let process = leadingMember?.process {
             guarded { () throws(Violation) in try SnapshotRoundTrip.check(process.replica.view()) }
         }
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
-        // Clocks may run slow, and a write under way on a stalled disk may be in the middle of it.
+        // Allow for slow clocks, and for a write that is still in progress on a stalled disk.
         let span = Self.recoveryElectionTimeouts * timeout
         let slack = span / 1_000_000 * scenario.machine.slowestPerMillion + roomMicroseconds
         healed = chooseMajority()
@@ -89,7 +89,7 @@ extension World {
             start: now,
             deadline: now + span + slack + 200_000 + catchUpMicroseconds + verdictMicroseconds
                 + max(firstWriteMicroseconds, lostForwardMicroseconds))
-        tell("the world is healed for \(healed.map { "n\($0 + 1)" }); the rest stays broken")
+        tell("\(healed.map { "n\($0 + 1)" }) are healed; the rest stays broken")
         network.healAll()
         network.calmDown()
         if scenario.isSteady { network.speedUp() }
@@ -101,15 +101,16 @@ extension World {
         for position in healed { probe(members[position]) }
     }
 
-    /// What it takes a leader whose disk is full to notice that there is room, or to find a successor
-    /// who has some, where others have none either.
+    /// The time that a leader with a full disk needs to detect free space, or to find a successor
+    /// with free space if other disks are full too.
     private var roomMicroseconds: Microseconds {
         guard scenario.disk.fillsEveryMicroseconds > 0 else { return 0 }
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
         return 2 * scenario.settings.roomLookMicroseconds + timeout * UInt64(members.count)
     }
 
-    /// A cluster's first write waits for a cluster version, which cannot rise while a member is down.
+    /// A cluster's first write waits for a cluster version, which cannot rise while a member is
+    /// down.
     private var firstWriteMicroseconds: Microseconds {
         let isNew: Bool = healed.contains { position in
             guard let status = members[position].process?.replica.status else { return false }
@@ -118,8 +119,8 @@ extension World {
         return isNew ? scenario.settings.requestTimeoutMicroseconds / 2 : 0
     }
 
-    /// A forward that a link has lost without breaking, which TCP never does, holds its share of the write
-    /// window until its deadline. In a tiny window, that is all of it.
+    /// A forwarded write that a link loses without breaking, which TCP never does, holds its share
+    /// of the write window until its deadline. That can block a tiny window completely.
     private var lostForwardMicroseconds: Microseconds {
         let isTiny: Bool =
             scenario.settings.scheduling.writeWindowWork < SchedulingSettings().writeWindowWork
@@ -129,15 +130,14 @@ extension World {
         return isTiny && isWaiting ? scenario.settings.requestTimeoutMicroseconds : 0
     }
 
-    /// What it takes until all know who is wrong, where nobody serves until then.
+    /// The time needed to identify a corrupt member, during which no member may serve.
     private var verdictMicroseconds: Microseconds {
         members.contains(where: \.wasSpoiled) ? 5 * scenario.settings.reportMicroseconds : 0
     }
 
-    /// What the members that lack most take to get it, where a message holds one entry and the next
-    /// waits for its answer.
+    /// The time that the most lagging member needs to catch up, at one entry per round trip.
     private var catchUpMicroseconds: Microseconds {
-        // Who has joined is sent a snapshot first, and the leader may have to write one.
+        // A member that has joined first needs a snapshot, which the leader may have to write.
         let start = scenario.genesis.position.index
         let ends = healed.compactMap { members[$0].process?.replica.lastIndex }
         let lag = max(ends.max() ?? 0, start) - max(ends.min() ?? 0, start)
@@ -148,16 +148,16 @@ extension World {
         return lag * roundTrip + beginning
     }
 
-    /// Members that are a majority in every configuration a healthy member might go by.
+    /// Chooses members that form a majority in every configuration that a healthy member might use.
     func chooseMajority() -> [Int] {
-        // A member that is down may go by a configuration that no other one knows.
+        // A member that is down may have a configuration that no other member has.
         for member in members where !member.isRunning { repair(member) }
         var configurations: [Configuration] = []
         for member in members where member.isRunning && !member.isOutdated {
             let configuration = member.process!.replica.configuration
             if !configurations.contains(configuration) { configurations.append(configuration) }
-            // A staging member may have proven its contact already. No leader can know that it is
-            // about to fail.
+            // A staging member's promotion may already be approved, and the leader cannot know that
+            // the member is about to fail.
             if case .promote(let id) = member.process!.replica.heldChange,
                 !configuration.isVoter(id)
             {
@@ -177,7 +177,7 @@ extension World {
         return chosen.sorted()
     }
 
-    /// Returns those that others reach as if they were well.
+    /// Breaks the members that were not healed, and returns those that stay reachable.
     private func breakTheRest() -> [Int] {
         withdrawCopies()
         var reachable: [Int] = []
@@ -185,7 +185,7 @@ extension World {
             if scenario.disk.fillsEveryMicroseconds > 0, faults.random.chance(500),
                 !isStaging(member)
             {
-                // Its disk stays full, and all else is well.
+                // Its only fault is that its disk stays full.
                 member.disk.capacity = member.disk.usedBytes
                 member.pausedUntil = now
                 schedule(.resume(member.position), in: 0)
@@ -200,7 +200,7 @@ extension World {
                     network.cut(from: other, to: member.position)
                 }
             case 2:
-                // It hears nothing, but is heard: the most tiresome kind.
+                // It can send but not receive, which is the most disruptive partition.
                 for other in members.indices where other != member.position {
                     network.cut(from: other, to: member.position)
                 }
@@ -210,7 +210,8 @@ extension World {
         return reachable
     }
 
-    /// Such a member gets a vote once it has caught up, and the healed ones may be no majority then.
+    /// Whether a member is staging. It becomes a voter once it has caught up, and then the healed
+    /// members may no longer be a majority.
     private func isStaging(_ member: Member) -> Bool {
         members.contains { other in
             other.process?.replica.status.members
@@ -229,7 +230,7 @@ extension World {
         if member.condition == .down, !member.isDamaged { start(member) }
     }
 
-    /// Asks a healed member for a read and a write until it has answered both.
+    /// Sends a read and a write to a healed member until it has served both.
     func probe(_ member: Member) {
         guard phase == .recovery, let owed = recovery?.owed(by: member.position), !owed.isEmpty
         else { return }
@@ -239,8 +240,8 @@ extension World {
             process.replica.configuration.contains(member.id)
         else { return }
         for kind in owed {
-            // Where a message holds one entry and the next waits for its answer, more of them would
-            // be more than a healthy cluster can serve.
+            // Limit the probe rate, because more could overload a healthy cluster that replicates
+            // one entry per round trip.
             if let sent = recovery?.lastSent(kind, to: member.position), now < sent + timeout {
                 continue
             }
@@ -250,7 +251,8 @@ extension World {
         }
     }
 
-    /// A full map takes no write, and where few calls may wait those under way keep others out.
+    /// The errors that a healthy member may return: an exceeded quota, or overload if very few
+    /// requests may wait.
     var dueRefusals: [EtcdError] {
         (clients.oracle.model.hasRoom(for: RecoveryWatch.writeBytes) ? [] : [.noSpace])
             + (scenario.settings.maxParkedRequests > 2 * scenario.work.sessions
@@ -268,27 +270,29 @@ extension World {
                 let owed = recovery.owed(by: position)
                 guard owed.isEmpty else {
                     throw Violation(
-                        "Liveness", "n\(position + 1) answers no \(owed): \(summaryOfHealed)")
+                        "Liveness", "n\(position + 1) did not serve \(owed): \(summaryOfHealed)")
                 }
             }
         }
     }
 
-    /// During an alarm for all members none is a target for leadership, and a leader with a full disk
-    /// cannot record the comparison that would clear the alarm.
+    /// Whether recovery needs an operator. During an alarm for all members, none is a target for
+    /// leadership, and a leader with a full disk cannot record the comparison that would clear the
+    /// alarm.
     private var awaitsOperator: Bool {
         guard let leader = healedLeader, leader.disk.capacity < .max else { return false }
         let serving: [Member] = [leader] + healed.map { members[$0] }.filter(isServing)
         return serving.allSatisfy { $0.process?.replica.isInDoubt == true }
     }
 
-    /// Whether a healed member is one of those that the committed configuration names.
+    /// Whether a healed member is in the healed leader's configuration.
     func isServing(_ member: Member) -> Bool {
         guard let leader = healedLeader else { return false }
         return leader.process!.replica.configuration.contains(member.id)
     }
 
-    /// Of the healed ones, or one whose disk is full while it still has a segment to write to.
+    /// The leader among the healed members, or among those whose disk is full but still has a
+    /// segment to write to.
     var healedLeader: Member? {
         members.filter { healed.contains($0.position) || $0.disk.capacity < .max }
             .filter { $0.process?.replica.isLeader ?? false }
@@ -308,12 +312,12 @@ extension World {
         }.joined(separator: "; ")
     }
 
-    // MARK: - Quiet
+    // MARK: - Quiescence
 
     func beQuiet() {
         phase = .quiet
         quietStart = now
-        // A new leader gives leases of the same length the same end.
+        // A new leader resets leases with the same TTL to the same expiry time.
         if random.chance(300), let leader = healedLeader {
             deliver(.transferLeadership(to: nil), to: leader)
         }
@@ -326,24 +330,25 @@ extension World {
         }
     }
 
-    /// When every lease must have ended, every call must have been answered, and everything that is
-    /// under way has arrived.
+    /// The time by which all leases must have expired, all requests must have completed, and all
+    /// messages must have arrived.
     var quietEnd: Microseconds {
         let timeout = scenario.settings.raft.electionTimeoutMicroseconds
-        // A leader grants an election timeout on top.
+        // A new leader extends leases by an election timeout.
         let leases = clients.oracle.leases.lastEnd(newestLeadership: newestLeadership)
         let calls = quietStart + clientPatienceMicroseconds
         return max(leases, calls) + 2 * timeout + 1_000_000
     }
 
-    /// Goes on until nothing is owed any more; calls under way may still grant leases, and leaders
-    /// may change.
+    /// Runs until no work is outstanding. Requests in flight may still grant leases, and the leader
+    /// may still change.
     func runUntilQuiet() {
         while violation == nil, quietEnd > now { runUntil(quietEnd) }
-        // The end of the last lease has yet to reach everybody.
+        // The last lease expiry still has to reach all members.
         let pause = 2 * scenario.settings.raft.electionTimeoutMicroseconds + 1_000_000
         runUntil(now + pause)
-        // A leader may compact at any moment, until the last change is older than its retention.
+        // The leader may compact at any time, until the last change is older than the retention
+        // period.
         for _ in 0..<20 where !hasEverybodyApplied { runUntil(now + pause) }
     }
 
@@ -357,7 +362,7 @@ extension World {
         guarded { () throws(Violation) in
             let living = clients.oracle.leases.living
             guard living.isEmpty || scenario.machine.jumps else {
-                throw Violation("LeaseOracle", "leases \(living) never end: \(summaryOfHealed)")
+                throw Violation("LeaseOracle", "leases \(living) never expire: \(summaryOfHealed)")
             }
             let serving = healed.map { members[$0] }.filter(isServing)
             var states: [[UInt8]] = []
@@ -367,17 +372,21 @@ extension World {
                     throw Violation(
                         "Convergence",
                         """
-                        n\(member.id) applied \(process.replica.appliedIndex), committed is \
+                        n\(member.id) applied \(process.replica.appliedIndex), but the commit index is \
                         \(canon.last.index): \(summaryOfHealed)
                         """)
                 }
                 guard process.replica.waitingCalls == 0 else {
                     throw Violation(
-                        "EveryCallIsAnswered",
-                        "\(process.replica.waitingCalls) calls still wait at n\(member.id)")
+                        "RequestCompletion",
+                        """
+                        \(process.replica.waitingCalls) requests are still pending at \
+                        n\(member.id)
+                        """
+                    )
                 }
                 guard process.replica.hasAnnouncedItself else {
-                    throw Violation("Convergence", "nobody knows where n\(member.id) is reached")
+                    throw Violation("Convergence", "n\(member.id) never published its client URLs")
                 }
                 states.append(process.replica.stateBytes())
             }
@@ -400,7 +409,10 @@ extension World {
                 guard search.run() != .impossible else {
                     throw Violation(
                         "OrderSearch",
-                        "no order explains the answers about \(String(decoding: key, as: UTF8.self))"
+                        """
+                        the history of key \(String(decoding: key, as: UTF8.self)) is not \
+                        linearizable
+                        """
                     )
                 }
             }

@@ -2,9 +2,9 @@ import KVCore
 import RaftCore
 import Replica
 
-/// Operators change the program of one member after another, forth and back.
+/// Rolling upgrades and downgrades, one member at a time.
 extension World {
-    /// What a member's process is started with.
+    /// Returns the settings with which a member's process starts.
     func settings(of member: Member) -> ReplicaSettings {
         var settings = scenario.settings
         settings.supportedVersion = member.rulesVersion
@@ -13,14 +13,14 @@ extension World {
         return settings
     }
 
-    /// A member gets the newest program, or goes back to the older one, which is possible as long as
-    /// another hasn't gone forth.
+    /// Upgrades a member, or downgrades one while another still runs the older release. Once all
+    /// are upgraded, changes a member's quota.
     func changeProgram() {
         let present = members.filter { !$0.condition.isHalted }
         let older = present.filter { $0.rulesVersion < ClusterRules.newestVersion }
         let newer = present.filter { $0.rulesVersion == ClusterRules.newestVersion }
         if !older.isEmpty, faults.random.chance(250), let member = faults.random.pick(newer) {
-            tell("n\(member.id) goes back to the older program")
+            tell("n\(member.id) is downgraded")
             member.rulesVersion = scenario.machine.olderRulesVersion
             fell(member, losesPower: false)
         } else if let member = faults.random.pick(older) {
@@ -28,30 +28,30 @@ extension World {
         } else if clients.oracle.model.rulesVersion > ClusterRules.firstVersion,
             let member = faults.random.pick(present)
         {
-            // Before, all must have the same.
+            // At cluster version 1, all members must have the same quota.
             member.quotaBytes = faults.random.draw(UInt64(500)...30_000)
             tell("n\(member.id) gets a quota of \(member.quotaBytes ?? 0) bytes")
             fell(member, losesPower: false)
         }
     }
 
-    /// A member gets the newest program.
+    /// Restarts a member with the newest release.
     func upgrade(_ member: Member) {
         guard member.rulesVersion < ClusterRules.newestVersion else { return }
-        tell("n\(member.id) gets the newer program")
+        tell("n\(member.id) is upgraded")
         member.rulesVersion = ClusterRules.newestVersion
         fell(member, losesPower: false)
     }
 
-    /// Rules that a member can't follow shut it out. One that went back may be overlooked, one that
-    /// never went forth may not.
+    /// Checks that a new cluster version excludes no member that was never upgraded. A downgraded
+    /// member may be excluded, because the leader can miss the downgrade.
     func checkUpgraded(_ ids: [MemberID], _ rules: ClusterRules) throws(Violation) {
         for id in ids where members[Int(id) - 1].newestRulesEver < rules.version {
-            throw Violation("Upgrades", "the rules changed, and n\(id) can't follow them")
+            throw Violation("Upgrades", "the cluster version rose beyond what n\(id) supports")
         }
     }
 
-    /// The operators get on with it before anybody measures how soon the cluster serves again.
+    /// Completes all upgrades before the recovery time is measured.
     func finishUpgrades() {
         for member in members where member.rulesVersion < ClusterRules.newestVersion {
             member.rulesVersion = ClusterRules.newestVersion
@@ -59,7 +59,7 @@ extension World {
         }
     }
 
-    /// The clock on a member's wall, which may be wrong by minutes.
+    /// Returns a reading of the member's wall clock, which may be wrong by minutes.
     func wallClock(of member: Member) -> ReplicaEvent {
         .wallClock(Self.wallStart + member.clock.local(at: now) + member.wallAheadMicroseconds)
     }

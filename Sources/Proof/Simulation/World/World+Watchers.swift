@@ -3,7 +3,7 @@ import EtcdWire
 import RaftCore
 import Replica
 
-/// Clients that watch: each has a stream with one or more watches on it.
+/// The watch clients. Each has one stream with one or more watches.
 extension World {
     func watcherActs(_ position: Int) {
         guard phase != .quiet else { return }
@@ -48,13 +48,13 @@ extension World {
         deliver(.watchClosed(watcher.stream), to: members[watcher.member])
     }
 
-    /// A member that is in doubt has ended it.
+    /// Records that a member has failed the stream, because of a corruption alarm or overload.
     func streamEnded(_ stream: WatchStreamID) {
         guard let position = clients.watcherOfStream.removeValue(forKey: stream) else { return }
         clients.watchers[position].isOpen = false
     }
 
-    /// Opens a stream: its watches begin where those of the last one stopped, or anew.
+    /// Opens a stream, and either resumes the previous stream's watches or creates a new one.
     private func openStream(_ position: Int) {
         guard let target = clients.random.pick(reachable) else { return }
         let old = clients.watchers[position].oracle.living
@@ -88,7 +88,7 @@ extension World {
         create.fragment = watch.wish.takesFragments
         create.progressNotify = clients.random.chance(500)
         let member = members[clients.watchers[position].member]
-        tell("watcher \(position) listens at n\(member.id) from \(create.startRevision)")
+        tell("watcher \(position) watches at n\(member.id) from revision \(create.startRevision)")
         send(.create(create), on: position)
     }
 
@@ -97,9 +97,9 @@ extension World {
         var wish: WatchOracle.Wish
         switch clients.random.index(10) {
         case 0...3: wish = .init(key: Array("k".utf8), end: [0])
-        // No key stands for the smallest there can be.
+        // An empty key means the smallest possible key.
         case 4: wish = .init(key: [], end: [0])
-        // Every other such range is empty.
+        // About half of these ranges are empty.
         case 5, 6: wish = .init(key: key(), end: key())
         default: wish = .init(key: key(), end: [])
         }
@@ -122,12 +122,12 @@ extension World {
         guard let position = clients.watcherOfStream[stream] else { return }
         guarded { () throws(Violation) in
             guard let response = try? Etcdserverpb_WatchResponse(serializedBytes: message) else {
-                throw Violation("WatchOracle", "an unreadable response")
+                throw Violation("WatchOracle", "a watch response cannot be decoded")
             }
             let events = response.events.map { "\($0.kv.modRevision)" }
             tell(
                 """
-                watcher \(position) hears from n\(member.id) of watch \(response.watchID): \
+                watcher \(position) receives from n\(member.id) for watch \(response.watchID): \
                 \(response.created ? "created" : response.canceled ? "cancelled" : "\(events)") \
                 at \(response.header.revision)
                 """)

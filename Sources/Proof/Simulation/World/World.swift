@@ -4,11 +4,11 @@ import KVCore
 import RaftCore
 import Replica
 
-/// A cluster, its clients and all that happens to them, made of one seed.
+/// One simulation run: a cluster, its clients and its faults, all derived from one seed.
 ///
-/// A run has three phases: faults; then a random majority is healed for good while the rest stays
-/// broken, and must serve again within ten election timeouts; then quiet, in which every lease ends
-/// and every member that was healed comes to the same state.
+/// A run has three phases. First, faults are injected. Then a random majority is healed permanently
+/// while the rest stays broken, and it must serve again within ten election timeouts. Finally,
+/// clients stop, every lease must expire, and all healed members must converge to the same state.
 public final class World {
     enum Event {
         case timer(member: Int, boot: UInt64)
@@ -25,7 +25,7 @@ public final class World {
         case session(Int)
         case giveUp(session: Int, call: CallID)
         case watcher(Int)
-        /// What was held back for a member arrives.
+        /// Delivers the frames that were held back for a member.
         case release(to: Int)
         case fault(FaultKind)
         case blow(Ambush.Blow, member: Int, boot: UInt64)
@@ -57,7 +57,7 @@ public final class World {
     let seed: UInt64
     let scenario: Scenario
     static let clusterID: UInt64 = 99
-    /// The members the cluster began with.
+    /// The initial membership.
     private let founders: MembershipRecord
     private var trace = Trace()
     private(set) var now: Microseconds = 1_000
@@ -68,16 +68,16 @@ public final class World {
     var faults: Faults
     var phase = Phase.faults
     lazy var installer = Installer(scenario)
-    /// What each member went by when it was looked at last.
+    /// Each member's configuration when it was last checked.
     private(set) var configurations: [MemberID: Configuration] = [:]
-    /// The members that were healed for good.
+    /// The positions of the permanently healed members.
     var healed: [Int] = []
     var recovery: RecoveryWatch?
     var quietStart: Microseconds = 0
     /// When a member last became leader.
     var newestLeadership: Microseconds = 0
     private(set) var violation: Violation?
-    /// Events handled.
+    /// The number of events handled so far.
     public private(set) var eventCount = 0
 
     var random: RandomStream
@@ -105,14 +105,14 @@ public final class World {
     private var acknowledgementsStand = AcknowledgementsStand()
     var leadersHearAQuorum: LeadersHearAQuorum
     var preferredTransfers: PreferredTransfers
-    /// Answers that are held back, by who they are for.
+    /// The responses that are held back, by receiver.
     var heldFrames: [Int: [Event]] = [:]
     var powerProbe: PowerProbe
     var lookout: Lookout
-    /// Bytes of all entries ever written to a disk, by index; a few per index, one per term.
+    /// The bytes of every entry written to any disk, by index. An index has one entry per term.
     private var writtenEntries: [[(term: Term, bytes: [UInt8])]] = []
 
-    /// A world at its beginning.
+    /// Creates a run and starts its members. By default, the scenario is drawn from the seed.
     public init(seed: UInt64, scenario: Scenario? = nil) {
         let scenario = scenario ?? Scenario(seed: seed)
         self.seed = seed
@@ -157,7 +157,7 @@ public final class World {
 
     // MARK: - Time
 
-    /// Runs to the end, or to the first broken promise.
+    /// Runs to the end, or to the first violation.
     public func run(listener: ((String) -> Void)? = nil) -> RunResult {
         trace.listener = listener
         trace.tell(now, "seed \(seed): \(scenario.summary)")
@@ -256,7 +256,7 @@ public final class World {
         }
     }
 
-    /// Puts off what happens to a paused process until it goes on. True if it was put off.
+    /// Defers an event until a paused process resumes. Returns whether the event was deferred.
     func isPutOff(_ event: Event, _ member: Member) -> Bool {
         guard member.pausedUntil > now else { return false }
         member.putOff.append(event)
@@ -269,7 +269,7 @@ public final class World {
         if end < .max { queue.schedule(.resume(member.position), at: end) }
     }
 
-    /// A pause is over: all that happened meanwhile comes at once.
+    /// Ends a pause and delivers all deferred events at once.
     private func resume(_ member: Member) {
         guard member.pausedUntil <= now else { return }
         let waiting = member.putOff
@@ -279,9 +279,10 @@ public final class World {
 
     // MARK: - Members
 
-    /// Makes the directory of one more member; its id is its position, counted from 1.
+    /// Creates the data directory of a new member, whose ID is its position counted from 1.
     ///
-    /// - Parameter cluster: the members it finds; nil where it founds the cluster with the others.
+    /// - Parameter cluster: The membership of the cluster that it joins, or nil if it is an initial
+    ///   member.
     @discardableResult
     func addMember(joining cluster: MembershipRecord? = nil) -> Member {
         let position = members.count
@@ -300,7 +301,7 @@ public final class World {
                     settings: scenario.settings.log)
             }
         } catch {
-            preconditionFailure("a healthy disk takes a new directory: \(error)")
+            preconditionFailure("initializing a directory on a healthy disk must succeed: \(error)")
         }
         let drift = Int64(scenario.machine.driftPerMillion)
         let rate = drift == 0 ? 0 : Int64(clockRandom.draw(0...Int(2 * drift))) - drift
@@ -311,7 +312,7 @@ public final class World {
                 start: cluster == nil ? scenario.genesis.position : .joining))
         member.disk.failuresPerMillion = scenario.disk.failuresPerMillion
         if scenario.machine.upgradeEveryMicroseconds > 0 {
-            // Only the newer program can join.
+            // Only the newer release can join a cluster.
             if cluster == nil { member.rulesVersion = scenario.machine.olderRulesVersion }
             member.wallAheadMicroseconds = faults.random.draw(0...100_000_000)
         }
@@ -349,7 +350,7 @@ public final class World {
         member.newestRulesEver = max(member.newestRulesEver, member.rulesVersion)
         member.wakesAt = .max
         preferredTransfers.started(member.id)
-        let torn = recovered.tornTail.map { ", cut a torn tail in \($0)" } ?? ""
+        let torn = recovered.tornTail.map { ", truncated a torn tail in \($0)" } ?? ""
         let count = recovered.entryCount
         member.process = Member.Process(
             Replica(
@@ -364,10 +365,10 @@ public final class World {
         deliver(wallClock(of: member), to: member)
         deliver(.start, to: member)
         for peer in members where peer !== member {
-            // Sooner than an election timeout on the fastest clock.
+            // Connect within less than an election timeout on the fastest clock.
             let pause = faults.random.chance(500) ? 0 : faults.random.draw(UInt64(0)...50_000)
             schedule(.reconnect(member.position, peer.position), in: pause)
-            // The port of a machine that runs refuses.
+            // A running machine whose process is gone refuses the connection.
             if !peer.isRunning, !peer.lostPower,
                 network.canConnect(member.position, peer.position)
             {
@@ -376,7 +377,7 @@ public final class World {
         }
     }
 
-    /// What a member read back, or would read back, holds all it promised.
+    /// Checks that a recovered directory has every vote and entry that the member has acknowledged.
     func checkRecovered(
         _ recovered: RecoveredReplica, of member: Member, account: inout PlatterAccount,
         afterPowerLoss: Bool
@@ -402,7 +403,7 @@ public final class World {
         schedule(.start(member: member.position), in: Self.repairMicroseconds)
     }
 
-    /// The power failed in the middle of a disk call, as planned; it comes back after a while.
+    /// Handles a planned power failure in the middle of a disk call, and schedules the restart.
     func losePower(_ member: Member) {
         crash(member, losesPower: true)
         schedule(.start(member: member.position), in: Self.repairMicroseconds)
@@ -411,9 +412,9 @@ public final class World {
     private static let repairMicroseconds: Microseconds = 100_000
 
     private func couldNotStart(_ member: Member, _ error: LogError) {
-        trace.tell(now, "n\(member.id) refuses to start: \(error)")
+        trace.tell(now, "n\(member.id) fails to start: \(error)")
         if case .disk = error {
-            // A call failed; the directory may be fine. Somebody starts it again.
+            // A disk call failed, but the directory may be intact, so restart the member.
             schedule(.start(member: member.position), in: random.draw(UInt64(50_000)...1_000_000))
             return
         }
@@ -421,14 +422,14 @@ public final class World {
         guarded { () throws(Violation) in
             guard member.isDamaged else {
                 throw Violation(
-                    "NoFalseAlarms", "\(member.id) refuses an undamaged directory: \(error)")
+                    "NoFalseAlarms", "\(member.id) rejects an intact directory: \(error)")
             }
         }
     }
 
-    /// The process ends at once, whatever it was doing.
+    /// Ends a member's process immediately.
     ///
-    /// - Parameter losesPower: whether what wasn't synced is at stake as well.
+    /// - Parameter losesPower: Whether unsynced data may be lost too.
     func crash(_ member: Member, losesPower: Bool) {
         withdrawCopies()
         guard member.isRunning else { return }
@@ -438,7 +439,7 @@ public final class World {
         member.condition = .down
         member.pausedUntil = 0
         for event in member.putOff {
-            // The sender learns that the link broke.
+            // Let the sender of a deferred snapshot see the transfer fail.
             if case .transfer(_, _, member.position, _, _) = event { schedule(event, in: 0) }
         }
         member.putOff.removeAll()
@@ -451,7 +452,7 @@ public final class World {
             guard network.disconnect(member.position, peer.position), peer.isRunning else {
                 continue
             }
-            // A machine without power says nothing; a process that dies closes its connections.
+            // A power failure may close no connections, whereas a killed process closes them all.
             if losesPower, random.chance(500) { continue }
             tell(peer, .disconnected(from: member.position))
             if !losesPower { tell(peer, .processGone(member.position)) }
@@ -463,7 +464,7 @@ public final class World {
             .link(member: member.position, boot: member.boot, news), in: network.delay())
     }
 
-    /// Operations under way have come some way when the process ends.
+    /// Partially completes the disk operations that are in flight when a process ends.
     private func finishHalfway(_ member: Member) {
         let planned = (
             call: member.disk.hasLostPower ? Int.max : member.disk.powerFailsAtCall,
@@ -478,7 +479,7 @@ public final class World {
             var copy = member.disk
             _ = job.run(on: &copy)
             let calls = copy.callCount - member.disk.callCount
-            // Its last call makes the name durable.
+            // The job's last call makes the snapshot's name durable.
             let last = random.chance(300) ? calls - 1 : 1 + random.index(calls)
             member.disk.powerFailsAtCall = member.disk.callCount + last
             member.disk.tear.eighths = random.index(9)
@@ -497,7 +498,7 @@ public final class World {
         if phase == .faults { bringBackCopy(beside: member) }
     }
 
-    // MARK: - Events to a member
+    // MARK: - Event delivery
 
     func deliver(_ event: consuming ReplicaEvent, to member: Member) {
         guard let process = member.process, violation == nil else { return }
@@ -542,10 +543,11 @@ public final class World {
         }
     }
 
-    /// All invariants, after each event of a member.
+    /// Checks all invariants after a member has handled an event.
     private func observe(_ replica: borrowing Replica, isSpoiled: Bool) {
         guard violation == nil else { return }
-        // What is committed and what the configuration becomes may be of the same event, in this order.
+        // One event can commit an entry and then change the configuration, so keep the previous
+        // one.
         let before = configurations.updateValue(replica.configuration, forKey: replica.id)
         do throws(Violation) {
             try monotonicity.observe(replica)
@@ -610,7 +612,7 @@ public final class World {
         }
     }
 
-    /// A promise leaves a member.
+    /// Passes a sent vote or acknowledgement to the checks.
     func observe(_ message: Message) {
         guarded { () throws(Violation) in try votesAreKept.observe(message) }
         leadersAreElected.observe(message)
@@ -622,26 +624,26 @@ public final class World {
     func tell(_ line: @autoclosure () -> String) { trace.tell(now, line()) }
 }
 
-/// How a run ended.
+/// The outcome and statistics of a simulation run.
 public struct RunResult: Sendable {
-    /// The seed.
+    /// The seed of the run.
     public var seed: UInt64
-    /// The first broken promise; nil when all were kept.
+    /// The first violation, or nil if all invariants held.
     public var violation: Violation?
-    /// The same for the same seed, everywhere.
+    /// The hash of all events, which is the same for a seed on every machine.
     public var traceHash: UInt64
-    /// Events handled.
+    /// The number of events handled.
     public var events: Int
-    /// How long the world lived.
+    /// The simulated duration of the run.
     public var simulatedMicroseconds: Microseconds
-    /// What the oracle checked.
+    /// The number of requests and entries that the oracle checked.
     public var counts: Oracle.Counts
-    /// Members whose disks were damaged for good.
+    /// The number of members whose disks were permanently corrupted.
     public var damagedMembers: Int
-    /// Disk calls of each member until the faults ended.
+    /// The number of disk calls of each member during the fault phase.
     public var diskCalls: [Int]
 
-    /// The world after this one ended as well.
+    /// Adds the result of a follow-up run.
     mutating func add(_ next: RunResult) {
         violation = next.violation
         traceHash ^= next.traceHash
@@ -652,7 +654,7 @@ public struct RunResult: Sendable {
 }
 
 extension Scenario {
-    /// One line that says what the seed drew.
+    /// The scenario's main parameters, on one line.
     public var summary: String {
         """
         \(members) members, election timeout \

@@ -6,26 +6,26 @@ import Synchronization
 struct CrashPointsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "crash-points",
-        abstract: "Lose power at every disk call of scripted scenarios, torn in every way.")
+        abstract: "Cut power at every disk call of scripted scenarios, with torn writes.")
 
-    @Option(help: "Processes at a time.")
+    @Option(help: "The number of parallel processes.")
     var jobs = ProcessInfo.processInfo.activeProcessorCount
 
-    @Option(help: "Run this one only.")
+    @Option(help: "Run only the crash point with this number.")
     var only: Int?
 
-    @Flag(help: "With --only: tell all that happens.")
+    @Flag(help: "With --only, print every event.")
     var trace = false
 
     func run() throws {
         let points = CrashPoints()
         if let only {
             guard (0..<points.count).contains(only) else {
-                throw ValidationError("There are \(points.count) points, counted from 0.")
+                throw ValidationError("There are \(points.count) crash points, numbered from 0.")
             }
             print(points.label(only))
             let result = points.run(only, listener: trace ? { print($0) } : nil)
-            print(result.violation.map { "broken promise: \($0)" } ?? "all promises kept")
+            print(result.violation.map { "violation: \($0)" } ?? "no violations")
             if result.violation != nil { throw ExitCode(1) }
             return
         }
@@ -39,7 +39,7 @@ struct CrashPointsCommand: ParsableCommand {
             print("  kvsim crash-points --only \(report.seed) --trace")
         }
         let count = broken.withLock { $0 }
-        print("\(points.count) crash points, \(count) with a broken promise")
+        print("\(points.count) crash points, \(count) with a violation")
         if count > 0 { throw ExitCode(1) }
     }
 }

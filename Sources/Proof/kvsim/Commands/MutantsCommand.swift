@@ -4,21 +4,21 @@
     import Planted
     import Synchronization
 
-    /// Lets every planted bug loose, one by one, and reports which checks caught it.
+    /// Enables each planted bug in turn, and reports which checks caught it.
     struct MutantsCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "mutants", abstract: "Check that every planted bug is caught.")
 
-        @Option(help: "Seeds tried for each bug, at most.")
+        @Option(help: "The maximum number of seeds to try for each bug.")
         var seeds: UInt64 = 1_500
 
-        @Option(help: "Go on until so many seeds have caught a bug.")
+        @Option(help: "The number of seeds that must catch each bug.")
         var wanted = 3
 
-        @Option(help: "Only these bugs, by number.")
+        @Option(help: "Test only the bugs with these numbers.")
         var only: [Int] = []
 
-        @Option(help: "Processes at a time.")
+        @Option(help: "The number of parallel processes.")
         var jobs = ProcessInfo.processInfo.activeProcessorCount
 
         func run() throws {
@@ -37,8 +37,8 @@
             let median = times.isEmpty ? 0 : times[times.count / 2]
             print(
                 """
-                \(times.count) bugs caught, in \(String(format: "%.1f", median)) CPU seconds in the \
-                median; caught by fewer than \(wanted) seeds: \(missed)
+                \(times.count) bugs caught, after a median of \(String(format: "%.1f", median)) CPU \
+                seconds; caught by fewer than \(wanted) seeds: \(missed)
                 """)
             if !missed.isEmpty { throw ExitCode(1) }
         }

@@ -3,12 +3,12 @@ import Simulation
 
 struct ReplayCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "replay", abstract: "Run one seed again, on demand with its story.")
+        commandName: "replay", abstract: "Run one seed again, optionally with a trace.")
 
     @Argument(help: "The seed.")
     var seed: UInt64
 
-    @Flag(help: "Tell all that happens, one line each.")
+    @Flag(help: "Print every event, one per line.")
     var trace = false
 
     @OptionGroup var options: ScenarioOptions
@@ -24,9 +24,9 @@ struct ReplayCommand: ParsableCommand {
             \(String(result.traceHash, radix: 16))
             """)
         if let violation = result.violation {
-            print("broken promise: \(violation)")
+            print("violation: \(violation)")
             throw ExitCode(1)
         }
-        print("all promises kept")
+        print("no violations")
     }
 }

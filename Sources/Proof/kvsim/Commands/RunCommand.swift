@@ -5,21 +5,23 @@ import Synchronization
 
 struct RunCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "run", abstract: "Run many seeds and report every broken promise.")
+        commandName: "run", abstract: "Run many seeds and report every violation.")
 
-    @Option(help: "How many seeds.")
+    @Option(help: "The number of seeds to run.")
     var seeds: UInt64 = 1_000
 
-    @Option(help: "The first seed; by default one that no earlier run had, from the clock.")
+    @Option(
+        help:
+            "The first seed. By default it is derived from the clock, so each run tests new seeds.")
     var from: UInt64?
 
-    @Option(help: "Processes at a time.")
+    @Option(help: "The number of parallel processes.")
     var jobs = ProcessInfo.processInfo.activeProcessorCount
 
-    @Option(help: "Stop after so many seconds, even if seeds are left.")
+    @Option(help: "Stop after this many seconds, even if seeds remain.")
     var seconds: Double?
 
-    @Flag(help: "Fail if no world came to one of the bounds at which work is split or refused.")
+    @Flag(help: "Fail if no run reaches one of the bounds at which work is split or rejected.")
     var allBounds = false
 
     @OptionGroup var options: ScenarioOptions
@@ -49,11 +51,11 @@ struct RunCommand: ParsableCommand {
         let result = totals.withLock { $0 }
         print(result.summary(from: first, processorSeconds: Self.childSeconds() - processorSeconds))
         let missed = Bound.allCases.filter { result.boundBits & 1 << $0.rawValue == 0 }
-        if !missed.isEmpty { print("no world came to these bounds: \(missed)") }
+        if !missed.isEmpty { print("no run reached these bounds: \(missed)") }
         if result.violations > 0 || (allBounds && !missed.isEmpty) { throw ExitCode(1) }
     }
 
-    /// Processor time of the children that have ended, in seconds.
+    /// Returns the CPU time of the finished child processes, in seconds.
     private static func childSeconds() -> Double {
         var usage = rusage()
         getrusage(__rusage_who_t(RUSAGE_CHILDREN.rawValue), &usage)
@@ -62,7 +64,7 @@ struct RunCommand: ParsableCommand {
     }
 }
 
-/// Sums over seeds.
+/// The statistics of all seeds.
 struct Totals {
     var seeds = 0
     var violations = 0
@@ -89,10 +91,10 @@ struct Totals {
         let hours = Double(simulatedMicroseconds) / 3.6e9
         let minutes = max(processorSeconds / 60, 1e-9)
         return """
-            \(seeds) seeds from \(first), \(violations) with a broken promise
+            \(seeds) seeds from \(first), \(violations) with a violation
             \(text(hours)) simulated cluster-hours, \(events) events, \(writes) acknowledged writes, \
             \(reads) reads
-            \(text(processorSeconds)) CPU seconds: \(text(hours / minutes)) cluster-hours a CPU-minute
+            \(text(processorSeconds)) CPU seconds: \(text(hours / minutes)) cluster-hours per CPU-minute
             """
     }
 }

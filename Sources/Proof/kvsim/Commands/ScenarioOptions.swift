@@ -3,7 +3,7 @@ import Simulation
 
 extension Simplification: ExpressibleByArgument {}
 
-/// What to leave out of a seed's scenario.
+/// The options that simplify a seed's scenario.
 struct ScenarioOptions: ParsableArguments {
     @Option(
         parsing: .upToNextOption,
@@ -11,7 +11,7 @@ struct ScenarioOptions: ParsableArguments {
     )
     var without: [Simplification] = []
 
-    @Option(help: "End the faults after so many simulated milliseconds.")
+    @Option(help: "End the fault phase after this many simulated milliseconds.")
     var faultMilliseconds: UInt64?
 
     func scenario(seed: UInt64) -> Scenario {
@@ -19,7 +19,7 @@ struct ScenarioOptions: ParsableArguments {
             seed: seed, without: without, faultMicroseconds: faultMilliseconds.map { $0 * 1_000 })
     }
 
-    /// The same options for another process, or for a person to type.
+    /// The options as command-line arguments, for a worker process or a printed command.
     var arguments: [String] {
         (without.isEmpty ? [] : ["--without"] + without.map(\.rawValue))
             + (faultMilliseconds.map { ["--fault-milliseconds", "\($0)"] } ?? [])

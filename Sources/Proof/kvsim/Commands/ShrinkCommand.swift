@@ -5,7 +5,7 @@ import Synchronization
 struct ShrinkCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "shrink",
-        abstract: "Find out which faults a failing seed takes, and for how long.")
+        abstract: "Minimize the faults and the duration with which a seed fails.")
 
     @Argument(help: "The seed.")
     var seed: UInt64
@@ -15,7 +15,7 @@ struct ShrinkCommand: ParsableCommand {
         options.without = []
         options.faultMilliseconds = nil
         guard let check = failure(options) else {
-            print("seed \(seed) keeps all promises")
+            print("seed \(seed) has no violation")
             return
         }
         print("seed \(seed) fails \(check)")
@@ -25,7 +25,7 @@ struct ShrinkCommand: ParsableCommand {
             simpler.without.append(simplification)
             if failure(simpler) == check {
                 options = simpler
-                print("  without \(simplification.rawValue): still")
+                print("  without \(simplification.rawValue): still fails")
             }
         }
         var step = milliseconds / 2
@@ -35,7 +35,7 @@ struct ShrinkCommand: ParsableCommand {
             if failure(shorter) == check {
                 milliseconds -= step
                 options = shorter
-                print("  with faults for \(milliseconds) ms: still")
+                print("  with faults for \(milliseconds) ms: still fails")
             }
             step = min(step / 2, milliseconds / 2)
         }
@@ -43,7 +43,7 @@ struct ShrinkCommand: ParsableCommand {
         throw ExitCode(1)
     }
 
-    /// The check that a scenario fails, in a process of its own.
+    /// Runs the scenario in a child process and returns the name of the failed check, if any.
     private func failure(_ options: ScenarioOptions) -> String? {
         let check = Mutex<String?>(nil)
         Workers(arguments: options.arguments, jobs: 1).run(seed..<seed + 1) { report in

@@ -4,7 +4,7 @@ import Simulation
 
 extension Workers.Mode: ExpressibleByArgument {}
 
-/// What `run` starts as a child process: a line for each seed, as it ends.
+/// The child process that `run` starts. It prints one line per finished seed.
 struct WorkerCommand: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "worker", shouldDisplay: false)
 
@@ -20,7 +20,7 @@ struct WorkerCommand: ParsableCommand {
             let result =
                 points?.run(Int(seed))
                 ?? World(seed: seed, scenario: options.scenario(seed: seed)).run()
-            // Unbuffered: the next seed may end this process.
+            // Write unbuffered, because the next seed may crash this process.
             let microseconds = UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)
             let report = SeedReport(result, processorMicroseconds: microseconds)
             FileHandle.standardOutput.write(Data((report.line + "\n").utf8))

@@ -1,19 +1,19 @@
 import Bounds
 import Simulation
 
-/// What became of one seed, in a form that a worker process can print and its parent read.
+/// The result of one seed, in a form that a worker process prints and its parent parses.
 struct SeedReport {
     var seed: UInt64
-    /// The check that noticed something, and what; nil when all promises were kept.
+    /// The failed check and its details, or nil if all invariants held.
     var violation: (check: String, detail: String)?
     var traceHash: UInt64 = 0
     var events = 0
     var simulatedMicroseconds: UInt64 = 0
     var writes = 0
     var reads = 0
-    /// Processor time the seed took.
+    /// The CPU time that the seed took.
     var processorMicroseconds: UInt64 = 0
-    /// The bounds that its process has come to so far (`Bound.reachedBits`).
+    /// The bounds that the worker process has reached so far (`Bound.reachedBits`).
     var boundBits: UInt64 = 0
 
     init(_ result: RunResult, processorMicroseconds: UInt64) {
@@ -28,12 +28,12 @@ struct SeedReport {
         reads = result.counts.reads
     }
 
-    /// The seed ended its process.
+    /// Creates the report of a seed that crashed or hung its process.
     init(endOf seed: UInt64, cause: Workers.EndCause) {
         self.seed = seed
         switch cause {
         case .trap(let place): violation = ("Trap", place)
-        case .hang: violation = ("Hang", "no end after \(Int(Workers.patienceSeconds)) seconds")
+        case .hang: violation = ("Hang", "timed out after \(Int(Workers.patienceSeconds)) seconds")
         }
     }
 
@@ -65,6 +65,6 @@ struct SeedReport {
         if fields.count == 11 { violation = (String(fields[9]), String(fields[10])) }
     }
 
-    /// How to see it again.
+    /// The command that replays the seed.
     var repetition: String { "kvsim replay \(seed) --trace" }
 }

@@ -2,10 +2,10 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// Runs seeds in child processes: a broken precondition ends a process, and is a finding like any
-/// other.
+/// Runs seeds in child processes, so that a failed precondition is reported like any other
+/// violation.
 struct Workers: Sendable {
-    /// What the numbers stand for.
+    /// Whether the numbers to run are seeds or crash points.
     enum Mode: String, Sendable, CaseIterable {
         case seeds
         case crashPoints
@@ -17,22 +17,22 @@ struct Workers: Sendable {
     }
 
     var mode = Mode.seeds
-    /// Arguments for every worker, such as what to leave out of the scenario.
+    /// The arguments for every worker, such as the scenario's simplifications.
     var arguments: [String] = []
-    /// Added to the children's environment.
+    /// Extra environment variables for the child processes.
     var environment: [String: String] = [:]
-    /// Child processes at a time.
+    /// The number of parallel child processes.
     var jobs = 2
-    /// Seeds one child runs.
+    /// The number of seeds that one child process runs.
     var seedsPerProcess: UInt64 = 50
-    /// Whether a seed that ended its process is run again to find the place.
+    /// Whether a seed that crashed its process is rerun to find the source location.
     var explainsTraps = true
-    /// How long a child may take for its seeds. One takes about a tenth of a second.
+    /// The timeout for all seeds of one child process. A seed takes about a tenth of a second.
     static let patienceSeconds = 300.0
 
-    /// Runs the seeds and hands each report over as it comes, in no order.
+    /// Runs the seeds and passes each report to `report` as it arrives, in any order.
     ///
-    /// - Parameter stop: asked before each child; true ends the run.
+    /// - Parameter stop: Called before each child process starts. Returning true ends the run.
     func run(
         _ seeds: Range<UInt64>, stop: @escaping @Sendable () -> Bool = { false },
         report: @escaping @Sendable (SeedReport) -> Void
@@ -69,9 +69,9 @@ struct Workers: Sendable {
             + arguments
     }
 
-    /// Runs a seed again with a backtrace and picks out the place where it ends.
+    /// Reruns a seed with backtraces enabled, and returns the message and location of its crash.
     private func place(_ seed: UInt64) -> String {
-        guard explainsTraps else { return "a broken precondition" }
+        guard explainsTraps else { return "a failed precondition" }
         let output = launch(workerArguments(from: seed, to: seed + 1), backtrace: true).output
         let lines = output.split(separator: "\n")
         let message = lines.first { $0.contains("failure:") || $0.contains("Fatal error:") }
@@ -100,7 +100,7 @@ struct Workers: Sendable {
         do {
             try child.run()
         } catch {
-            preconditionFailure("this very program can't be started again: \(error)")
+            preconditionFailure("cannot start a worker process: \(error)")
         }
         let stopped = Mutex(false)
         let watchdog = DispatchWorkItem {
