@@ -39,7 +39,7 @@ class Server:
             cause = "--version failed"
         except (OSError, subprocess.TimeoutExpired) as error:
             cause = getattr(error, "strerror", None) or "--version did not end"
-        remedy = "give --etcd the path of an etcd server" if self.is_etcd else "build it, or leave out --bin"
+        remedy = "give --etcd the path of an etcd server" if self.is_etcd else "build it, or omit --bin"
         raise DrillError(f"cannot run {self.program}: {cause}; {remedy}")
 
 

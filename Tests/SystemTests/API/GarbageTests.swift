@@ -49,7 +49,7 @@ struct GarbageTests {
         #expect(cluster.isRunning(0))
         #expect(try await bystander.all(prefix: "round") == ["round": "9"])
         let log = cluster.log(0)
-        #expect(log.contains("closing a client's connection"))
+        #expect(log.contains("closing a client connection"))
         #expect(log.contains("closing a peer connection"))
     }
 
@@ -66,7 +66,8 @@ struct GarbageTests {
         hello.lowestVersion = version
         hello.highestVersion = version
         try await send(framed(hello.encoded()), port: cluster.peerPorts[0])
-        let reason = "member 2 speaks peer protocol \(version) to \(version), this one 2"
+        let reason =
+            "member 2 supports peer protocol versions \(version) to \(version), but this member uses 2"
         #expect(cluster.log(0).contains(reason))
     }
 }

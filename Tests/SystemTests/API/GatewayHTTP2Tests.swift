@@ -36,7 +36,7 @@ struct GatewayHTTP2Tests {
 
         try authority.write(String(repeating: value, count: 4), "body")
         let tooLarge = try curl("/v3/kv/put", "-d", "@" + body)
-        #expect(tooLarge.contains("body may have") && tooLarge.hasSuffix(" 2 413"))
+        #expect(tooLarge.contains("body exceeds") && tooLarge.hasSuffix(" 2 413"))
         #expect(try curl("/nowhere").hasSuffix(" 2 404"))
         #expect(try curl("/v3/kv/put").hasSuffix(" 2 405"))
         #expect(try curl("/ui/", "--head").hasSuffix(" 2 200"))

@@ -116,10 +116,16 @@ struct GatewayTests {
     @Test(
         "an invalid request gets an error that explains the cause", .needs(.curl),
         arguments: [
-            ("/v3/kv/range", "{\"key\":", 400, 3, "key: a value is missing at the end"),
-            ("/v3/kv/range", "{\"key\":\"#\"}", 400, 3, "key: this isn't base64 (byte 7"),
+            (
+                "/v3/kv/range", "{\"key\":", 400, 3,
+                "key: expected a value, found the end of the input"
+            ),
+            (
+                "/v3/kv/range", "{\"key\":\"#\"}", 400, 3,
+                "key: the value is not valid base64 (byte 7"
+            ),
             ("/v3/kv/range", "{\"keys\":1}", 400, 3, "keys: etcdserverpb.RangeRequest has no such"),
-            ("/v3/kv/range", "{} {}", 400, 3, "one message belongs here, and more follows (byte 3"),
+            ("/v3/kv/range", "{} {}", 400, 3, "expected only one message (byte 3"),
             ("/v3/kv/range", "{}", 400, 3, "etcdserver: key is not provided"),
             ("/v3/kv/range", "{\"key\":\"YQ==\",\"revision\":9}", 400, 11, "etcdserver: mvcc: req"),
             ("/v3/lease/revoke", "{\"ID\":5}", 404, 5, "etcdserver: requested lease not found"),

@@ -167,7 +167,7 @@ struct HostileRequestTests {
             let outcome = try await flooded
             #expect(outcome.goAway == Self.enhanceYourCalm)
         }
-        #expect(cluster.log(0).contains("closing a client's connection"))
+        #expect(cluster.log(0).contains("closing a client connection"))
         #expect(try await bystander.all(prefix: "still") == ["still": "49"])
         await bystander.connection.close()
     }

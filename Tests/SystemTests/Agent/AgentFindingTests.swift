@@ -123,7 +123,7 @@ struct AgentFindingTests {
         agent = try #require(harness.agent)
         #expect(try await agent.exitCode() == 1)
         #expect(
-            agent.errors.contains(#"b.conf: it waits for key "config/none""#), "\(agent.errors)")
+            agent.errors.contains(#"b.conf: waiting for key "config/none""#), "\(agent.errors)")
     }
 
     @Test(
@@ -154,7 +154,7 @@ struct AgentFindingTests {
         try harness.write("", to: "ready")
         try await eventually("\(harness.log)") {
             try harness.read("a.conf") == "a=bad\n"
-                && harness.get("/status?text").contains("in step")
+                && harness.get("/status?text").contains("up to date")
         }
         let metrics = try run(
             ForeignTool.prometheusDirectory + "/promtool",

@@ -39,7 +39,7 @@ struct AgentSafetyTests {
     func hangup() async throws {
         let harness = try await AgentHarness()
         try harness.start()
-        try await eventually("it runs") { harness.log.contains("the agent works") }
+        try await eventually("it runs") { harness.log.contains("agent started") }
         harness.agent?.send(SIGHUP)
         try await eventually("it logs the signal") { harness.log.contains("SIGHUP") }
         try await harness.stop()

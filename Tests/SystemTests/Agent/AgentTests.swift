@@ -116,7 +116,7 @@ struct AgentTests {
         try await harness.put("/services/web/broken", "{")
         try await eventually("\(harness.log)") {
             let status = try harness.get("/status?text")
-            return ["x with the id n1 has a check", "/x writes a file", "web/broken: a value"]
+            return ["n1 of x has a check", "/x writes a file", "web/broken: a value"]
                 .allSatisfy(status.contains)
         }
         try await harness.store.delete(.prefix("/services/web/broken"))
@@ -183,7 +183,7 @@ struct AgentTests {
         let expected = [
             "a/grpc: passing", "a/grpc-none: critical", "a/tcp: passing", "a/closed: critical",
             "a/warning: warning", "a/late: critical", "a/tls: critical", "a/told: critical",
-            "Connection refused", "exit code 1: slow", "it ran for too long",
+            "Connection refused", "exit code 1: slow", "the command timed out",
         ]
         try await eventually("\(harness.log)") {
             let status = try harness.get("/status?text")
@@ -197,7 +197,8 @@ struct AgentTests {
             #expect(try harness.get("/status?text").contains("a/told: \(state)"))
         }
         #expect(
-            try run("curl", ["-s", "-X", "PUT", "\(report)/pass/none"]).output.contains("no check"))
+            try run("curl", ["-s", "-X", "PUT", "\(report)/pass/none"]).output.contains(
+                "no TTL check"))
         #expect(harness.log.contains(#"a/told is passing check=ttl reason="all is well""#))
     }
 

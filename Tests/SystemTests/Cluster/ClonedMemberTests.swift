@@ -66,7 +66,7 @@ struct ClonedMemberTests {
         try await checkServing(cluster)
         try await Task.sleep(for: .seconds(1))
         let clone = try startClone(try copyDirectory(of: cluster), of: cluster)
-        let reason = "a copy of its data directory is running somewhere"
+        let reason = "a copy of its data directory is running"
         try await eventually("n0 rejects one of the two") { cluster.log(0).contains(reason) }
         try await checkServing(cluster)
         let lines = cluster.log(0).split(separator: "\n").count { $0.contains(reason) }

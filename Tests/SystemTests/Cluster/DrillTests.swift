@@ -95,7 +95,7 @@ final class DrillTests {
         "a drill that cannot run reports the reason with a distinct exit code",
         arguments: [
             (["partiton"], 64, "use leader-killed, "), (["--seconds", "0"], 64, "at most 12"),
-            (["--etcd", "/dev/null"], 2, "give --etcd the path"), ([], 2, "leave out --bin"),
+            (["--etcd", "/dev/null"], 2, "give --etcd the path"), ([], 2, "omit --bin"),
         ] as [([String], Int32, String)])
     func refused(arguments: [String], code: Int32, message: String) throws {
         let result = try drill(arguments, programs: directory)

@@ -66,7 +66,7 @@ struct EmptyMemberTests {
         let result = try run(
             ProcessCluster.program("kvserver").path,
             ["check", "--initial-cluster-state=existing"] + cluster.arguments(0))
-        #expect(result.code == 1 && result.output.contains("names no other member"))
+        #expect(result.code == 1 && result.output.contains("lists no other member"))
     }
 
     @Test(

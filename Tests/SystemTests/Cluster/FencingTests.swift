@@ -65,7 +65,8 @@ struct FencingTests {
         #expect(advice.contains("To lift the fence") && !advice.contains("member replace"))
         let both = try cluster.control("doctor").output
         #expect(both.contains("is fenced, but its members still run"), "\(both)")
-        #expect(both.contains("This stops n0, n1") && !both.contains("isn't this cluster's"))
+        #expect(
+            both.contains("This stops n0, n1") && !both.contains("does not belong to this cluster"))
         // The fenced members come first among the endpoints.
         let current = cluster.dataDirectory(2) + ".snap"
         #expect(try cluster.control("snapshot", "save", current).code == 0)

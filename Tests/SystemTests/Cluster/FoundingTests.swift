@@ -55,7 +55,7 @@ struct FoundingTests {
             let missing = "n\(order[2]) (http://127.0.0.1:\(cluster.peerPorts[order[2]]))"
             try await waits(cluster, order[0], saying: missing)
             try cluster.start(order[1])
-            try await waits(cluster, order[1], saying: "\(missing) doesn't answer")
+            try await waits(cluster, order[1], saying: "\(missing) does not respond")
             try cluster.start(order[2])
             try await cluster.waitUntilServing()
         }
@@ -121,7 +121,7 @@ struct FoundingTests {
         #expect(try await cluster.exitCode(2, limit: .seconds(10)) == 65)
         #expect(cluster.log(2).contains("kvctl member replace n2"))
         try cluster.start(2)
-        try await waits(cluster, 2, saying: "Until then this member waits")
+        try await waits(cluster, 2, saying: "This member waits until then")
         let replaced = try kvctl(cluster, "member", "replace", "n2")
         #expect(replaced.code == 0, "\(replaced.errors)")
         try await cluster.waitUntilServing()
@@ -165,7 +165,7 @@ struct FoundingTests {
             let identity = cluster.dataDirectory(2) + "/identity"
             #expect(FileManager.default.fileExists(atPath: identity) == !early)
             #expect(cluster.log(2).contains("kvctl member replace n2"))
-            #expect(cluster.log(2).contains("made beside a cluster that lives") == !early)
+            #expect(cluster.log(2).contains("duplicate bootstrap") == !early)
         }
     }
 }

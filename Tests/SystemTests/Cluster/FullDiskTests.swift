@@ -35,7 +35,7 @@ struct FullDiskTests {
 
     private static let value = [UInt8](repeating: 7, count: 100_000)
     private static let begins = "the disk is full"
-    private static let ends = "there is room on the disk again"
+    private static let ends = "disk space is available again"
 
     private func count(_ text: String, in log: String) -> Int {
         log.components(separatedBy: text).count - 1

@@ -101,7 +101,7 @@ final class GrowthTests {
             #expect(put.output == "OK\n", "\(put)")
         }
         let plain = try run("curl", ["-sS", "http://127.0.0.1:\(port + 1)/"])
-        #expect(plain.output.contains("speaks TLS only"), "\(plain)")
+        #expect(plain.output.contains("accepts only TLS"), "\(plain)")
         for key in ["ca", "n1", "n2"] {
             let attributes = try FileManager.default.attributesOfItem(
                 atPath: folder.path + "/tls/\(key).key")

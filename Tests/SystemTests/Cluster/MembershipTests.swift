@@ -105,7 +105,7 @@ struct MembershipTests {
         try await eventually("n2 catches up: \(cluster.log(2))") {
             try await value("meanwhile", at: cluster.clientPorts[2]) == "1"
         }
-        #expect(cluster.log(2).contains("a member that this one doesn't know yet"))
+        #expect(cluster.log(2).contains("not yet in this member's membership"))
     }
 
     @Test("member replace rejects invalid replacements without changing the membership")
@@ -126,7 +126,7 @@ struct MembershipTests {
         cluster.kill9(2)
         let taken = "http://127.0.0.1:\(cluster.peerPorts[0])"
         #expect(try refusal("n2", "--peer-urls", taken).contains("belongs to \"n0\""))
-        #expect(try refusal("n2", "--peer-urls", "10.0.0.1").contains("no peer URL"))
+        #expect(try refusal("n2", "--peer-urls", "10.0.0.1").contains("not a valid peer URL"))
         #expect(try kvctl(cluster, "member", "list") == before)
         // With two of three members lost, only a restore helps.
         cluster.kill9(1)

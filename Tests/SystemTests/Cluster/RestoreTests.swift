@@ -169,7 +169,7 @@ struct RestoreTests {
         try #require(saved.code == 0, "\(saved.errors)")
         let over = try kvctl(["snapshot", "restore", file, "--data-dir", directory])
         #expect(
-            over.code == 1 && over.errors.contains("\(directory) isn't empty"), "\(over.errors)")
+            over.code == 1 && over.errors.contains("\(directory) is not empty"), "\(over.errors)")
 
         let bytes = try Data(contentsOf: URL(fileURLWithPath: file))
         let cut = cluster.folder.appendingPathComponent("cut").path

@@ -25,7 +25,7 @@ struct ChangeHistoryTests {
                 "~ config/a\n    - limit: 1000000\n    + limit: 10\n- config/b\n"))
         #expect(try harness.kvctl("get", "config/b").code == 0, "nothing is changed yet")
         let back = try harness.kvctl("rollback", "config", "--to", "\(revision)", "-m", "too much")
-        #expect(back.output.hasSuffix("2 keys as at revision \(revision) again\n"))
+        #expect(back.output.hasSuffix("rolled back 2 keys to revision \(revision)\n"))
         #expect(try harness.kvctl("get", "config/a", "--raw").output == "limit: 10")
         #expect(try harness.kvctl("get", "config/b").code == 1)
         #expect(try harness.kvctl("history", "config/a").output.contains(": too much\n"))
@@ -34,7 +34,7 @@ struct ChangeHistoryTests {
                 "nothing differs"))
         for wrong in ["999999", "2999-01-01"] {
             let refused = try harness.kvctl("rollback", "config", "--to", wrong)
-            #expect(refused.code == 1 && refused.errors.contains("still to come"), "\(refused)")
+            #expect(refused.code == 1 && refused.errors.contains("in the future"), "\(refused)")
         }
     }
 
@@ -96,7 +96,7 @@ struct ChangeHistoryTests {
             #expect(
                 refused.code == 1
                     && refused.errors.contains(
-                        "1 value would break a rule, and nothing was written"),
+                        "1 value failed validation, so nothing was written"),
                 "\(refused.errors)")
         }
         #expect(try harness.kvctl("get", "c/", "--prefix").output.contains("80"))
@@ -113,7 +113,7 @@ struct ChangeHistoryTests {
         let change = try harness.kvctl(
             "txn", "--confirm-within", "4s", "-m", "looks fine",
             input: "\nput config/a bad\nput config/b bad\nput config/c bad\n\n\n")
-        #expect(change.errors.contains("unless you say: kvctl confirm "))
+        #expect(change.errors.contains("unless you run: kvctl confirm "))
         _ = try harness.kvctl("put", "config/c", "somebody's")
         harness.cluster.kill9(try await ClientHabitTests.position(ofLeaderOf: harness.cluster))
         try await eventually("the change is reverted") {
@@ -124,7 +124,7 @@ struct ChangeHistoryTests {
         let list = try harness.kvctl("confirm").output
         #expect(
             list.contains("taken back")
-                && list.contains("left alone, as others had changed them: config/c"))
+                && list.contains("not reverted, because they were changed again: config/c"))
         #expect(
             try harness.kvctl("history", "config/a").output.contains(
                 "taken back, not confirmed in time: looks fine"))
@@ -178,9 +178,9 @@ struct ChangeHistoryTests {
             #expect(refused.code != 0)
             #expect(
                 refused.errors.contains("InvalidArgument")
-                    || refused.errors.contains("70000 is more"))
+                    || refused.errors.contains("70000 is greater"))
             #expect(
-                refused.errors.contains("config/port: 70000 is more than the most allowed, 65535"))
+                refused.errors.contains("config/port: 70000 is greater than the maximum, 65535"))
         }
         #expect(try harness.kvctl("put", "config/port", "80").code == 0)
         // A member that learns of a new rule while a write is in flight validates that write again.
@@ -190,7 +190,7 @@ struct ChangeHistoryTests {
             let refused = try run(
                 "etcdctl", ["--endpoints", endpoint, "put", "config/port", "70000"],
                 environment: ["ETCDCTL_API": "3"])
-            #expect(refused.errors.contains("more than the most allowed"), "\(refused.errors)")
+            #expect(refused.errors.contains("greater than the maximum"), "\(refused.errors)")
         }
         // A branch that might not run is validated too, as are large values, which go to a worker
         // thread.
@@ -239,7 +239,7 @@ struct ChangeHistoryTests {
         _ = try harness.kvctl("compaction", "\(try await harness.client.put("z", ""))")
         let back = try harness.kvctl("rollback", "app", "--to", "\(moment)", "--dry-run")
         #expect(back.output == "~ app/b\n    - last\n    + first\n", "\(back.output)")
-        #expect(back.errors.contains("keys that a program has deleted since are missing"))
+        #expect(back.errors.contains("keys that an application has deleted since are missing"))
         #expect(try harness.kvctl("put", "app/b", "--from-rev", "\(moment)").code == 0)
         #expect(try harness.kvctl("get", "app/b", "--raw").output == "first")
     }

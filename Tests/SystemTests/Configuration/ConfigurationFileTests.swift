@@ -92,7 +92,7 @@ struct ConfigurationFileTests {
         let start = ["rollout", "start", "c", "--from", harness.path("new"), "--to"]
         let unmatched = try harness.start(start + ["tier=canary,region=eu", "-m", "try it"])
         #expect(try await unmatched.exitCode(limit: .seconds(60)) == 0)
-        #expect(unmatched.errors.contains("matches no instance"))
+        #expect(unmatched.errors.contains("matches no subscriber"))
         let widened = try harness.kvctl("rollout", "widen", "c", "--to", "tier=canary")
         #expect(widened.code == 0 && widened.errors.isEmpty, "\(widened.errors)")
         try await eventually("the new value") { watcher.output == "old\nnew\n" }

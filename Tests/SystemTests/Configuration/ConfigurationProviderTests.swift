@@ -186,7 +186,8 @@ struct ConfigurationProviderTests {
         try await root.userGrantRole("alice", to: "alice")
         try await eventually("the new value is known") { config.int(forKey: "port") == 81 }
         try await eventually("the store's return is logged") {
-            log.entries.last?.message == "the store tells the configuration again"
+            log.entries.last?.message
+                == "the connection is restored; the configuration is up to date"
         }
         following.cancel()
         await following.value

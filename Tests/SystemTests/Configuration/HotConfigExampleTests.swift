@@ -24,7 +24,7 @@ struct HotConfigExampleTests {
                 "Hello, limit 200",
             ])
         #expect(Set(pages.map(\.2)).count == 1)
-        #expect(result.output.contains("limits.requests (line 5, column 13): 5000 is more than"))
+        #expect(result.output.contains("limits.requests (line 5, column 13): 5000 is greater than"))
         // The subscribers' status reports can remain until their leases expire.
         for prefix in ["hot-config/", "martlet/rules/"] {
             #expect(try harness.kvctl("get", prefix, "--prefix", "--keys-only").output == "")

@@ -36,7 +36,7 @@ struct RolloutCommandTests {
         #expect(try last("web-1").contains("good"))
         let narrower = try harness.kvctl(
             "rollout", "widen", "config", "--to", "tier=canary,region=eu")
-        #expect(narrower.code == 1 && narrower.errors.contains("some would lose them"))
+        #expect(narrower.code == 1 && narrower.errors.contains("must include the current one"))
         let second = try harness.kvctl(
             "rollout", "start", "config/a", "--from", harness.path("new"), "--to", "10%")
         #expect(second.code == 1 && second.errors.contains("kvctl rollout promote"))
@@ -88,7 +88,7 @@ struct RolloutCommandTests {
 
         try start("waits")
         _ = try harness.kvctl("put", "waits/a", "2", "--confirm-within", "1m")
-        #expect(try refusal(of: "waits").contains("waits for its confirmation"))
+        #expect(try refusal(of: "waits").contains("has an unconfirmed change"))
 
         try start("ruled")
         _ = try harness.kvctl("rules", "set", "ruled/b", "one-of", "1")
@@ -99,7 +99,7 @@ struct RolloutCommandTests {
         _ = try harness.script("printf x > $DIR/new/%value")
         let own = try harness.kvctl(
             "rollout", "start", "own", "--from", harness.path("new"), "--to", "10%")
-        #expect(own.code == 1 && own.errors.contains("the folder's own value"), "\(own.errors)")
+        #expect(own.code == 1 && own.errors.contains("covers only the keys under"), "\(own.errors)")
         #expect(
             try harness.kvctl("get", "martlet/rollouts/", "--prefix").output.contains("own")
                 == false

@@ -40,8 +40,8 @@ struct MemoryLimitTests {
             try cluster.control("get", "key", "--rev=2", "--keys-only", on: 0).errors.contains(
                 "compacted")
         }
-        #expect(cluster.log(1).contains("memory is short"))
-        #expect(!cluster.log(0).contains("memory is short"))
+        #expect(cluster.log(1).contains("low on memory"))
+        #expect(!cluster.log(0).contains("low on memory"))
     }
 
     @Test("is reported, and history is compacted before it is reached, also across a restart")
@@ -50,7 +50,7 @@ struct MemoryLimitTests {
             size: 1, launcher: ["/bin/bash", "-c", #"ulimit -d 400000 && exec "$@""#, "bash"])
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        #expect(cluster.log(0).contains("the memory limit cannot hold the quota"))
+        #expect(cluster.log(0).contains("the memory limit is too low for the space quota"))
         let doctor = try run(
             ProcessCluster.program("kvctl").path, ["doctor", "--endpoints", cluster.endpoints])
         #expect(doctor.output.contains("its memory limit of 410 MB"), "\(doctor.output)")

@@ -18,13 +18,13 @@ struct OpenFileTests {
         defer { for descriptor in idle { close(descriptor) } }
         for _ in 0..<2 * Self.limit { idle.append(try Self.connect(cluster.clientPorts[0])) }
         try await eventually("\(cluster.log(0))") {
-            cluster.log(0).contains("turning clients away: 150 files are open")
+            cluster.log(0).contains("rejecting client connections: 150 files are open")
         }
         // Write more than one segment holds.
         let value = String(repeating: "x", count: 1 << 20)
         for number in 0..<40 { _ = try await client.put("k\(number)", value) }
         #expect(cluster.isRunning(0))
-        let lines = cluster.log(0).split(separator: "\n").filter { $0.contains("turning clients") }
+        let lines = cluster.log(0).split(separator: "\n").filter { $0.contains("rejecting client") }
         #expect(lines.count <= 10, "the warning must be rate-limited")
         await client.connection.close()
     }

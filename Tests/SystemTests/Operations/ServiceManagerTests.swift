@@ -63,7 +63,7 @@ struct ServiceManagerTests {
         let lines = socket.next().split(separator: "\n")
         #expect(lines.first == "READY=1")
         #expect(
-            lines.last?.contains("n1 (http://127.0.0.1:\(cluster.peerPorts[1])) doesn't") == true)
+            lines.last?.contains("n1 (http://127.0.0.1:\(cluster.peerPorts[1])) does not") == true)
         try cluster.start(1)
         try await cluster.waitUntilServing()
         #expect(cluster.terminate(0) == 0)

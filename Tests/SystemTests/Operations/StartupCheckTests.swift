@@ -23,8 +23,8 @@ struct StartupCheckTests {
         let result = try check(cluster.arguments(0))
         #expect(result.code == 0, "\(result)")
         #expect(
-            result.output.contains("n0, makes a cluster with n1, n2, as soon as all have answered"))
-        #expect(result.output.contains("will be made"))
+            result.output.contains("n0, bootstraps a cluster with n1, n2, once all have responded"))
+        #expect(result.output.contains("will be created"))
         #expect(try contents(of: cluster.folder.path).count == 1)
     }
 
@@ -39,7 +39,7 @@ struct StartupCheckTests {
         let directory = cluster.dataDirectory(0)
         let before = try contents(of: directory)
         let whole = try check(cluster.arguments(0))
-        #expect(whole.code == 0 && whole.output.contains("is whole: member"), "\(whole)")
+        #expect(whole.code == 0 && whole.output.contains("is intact: member"), "\(whole)")
         #expect(try contents(of: directory) == before)
 
         let identity = URL(fileURLWithPath: directory + "/identity")
@@ -57,7 +57,7 @@ struct StartupCheckTests {
         try await cluster.waitUntilServing()
         #expect(try check(cluster.arguments(0)).code == 0)
         let second = try check(cluster.arguments(0) + ["--data-dir=\(cluster.folder.path)/other"])
-        #expect(second.code == 1 && second.output.contains("can't listen on"), "\(second)")
+        #expect(second.code == 1 && second.output.contains("cannot listen on"), "\(second)")
         cluster.kill9(0)
 
         let fence = URL(fileURLWithPath: cluster.dataDirectory(0) + "/fenced")
@@ -88,13 +88,13 @@ struct StartupCheckTests {
                     + cluster.arguments(0))
         }
         let whole = try checkAsOwner()
-        #expect(whole.code == 0 && whole.output.contains("is whole"), "\(whole)")
+        #expect(whole.code == 0 && whole.output.contains("is intact"), "\(whole)")
         for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
             let file = "\(directory)/\(name)"
             try #require(chown(file, 0, 0) == 0 && chmod(file, 0o644) == 0)
             let result = try checkAsOwner()
             #expect(
-                result.code == 1 && result.output.contains("\(name) can't be opened"), "\(result)")
+                result.code == 1 && result.output.contains("cannot open \(file)"), "\(result)")
             #expect(try check(cluster.arguments(0)).output.contains("repeat this check"))
             try #require(chown(file, 65_534, 65_534) == 0)
         }
@@ -107,10 +107,10 @@ struct StartupCheckTests {
         let unknown = try check([
             "--data-dir=\(folder)/a", "--listen-client-urls=http://no..host:1",
         ])
-        #expect(unknown.code == 1 && unknown.output.contains("no..host isn't known"))
+        #expect(unknown.code == 1 && unknown.output.contains("cannot resolve no..host"))
         let parent = try check(["--data-dir=\(folder)/a/b"])
-        #expect(parent.code == 1 && parent.output.contains("\(folder)/a can't be written"))
+        #expect(parent.code == 1 && parent.output.contains("cannot write to \(folder)/a:"))
         let slip = try check(["--datadir=/x"])
-        #expect(slip.code == 1 && slip.errors.contains("is it --data-dir?"))
+        #expect(slip.code == 1 && slip.errors.contains("try --data-dir"))
     }
 }

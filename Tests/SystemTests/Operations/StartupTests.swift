@@ -36,7 +36,7 @@ struct StartupTests {
     @Test(
         "invalid or contradictory flags are rejected",
         arguments: [
-            (["--initial-cluster", "x=http://127.0.0.1:1"], "doesn't name this member"),
+            (["--initial-cluster", "x=http://127.0.0.1:1"], "does not list this member"),
             (["--initial-cluster", "default=http://127.0.0.1:1"], "make them the same"),
             (["--listen-client-urls", "127.0.0.1"], "write it as http://HOST:PORT"),
             (["--listen-client-urls", "https://127.0.0.1:1"], "needs a certificate"),
@@ -135,7 +135,7 @@ struct StartupTests {
         arguments[list + 1] = "other=http://127.0.0.1:1"
         try cluster.start(0, arguments)
         try await cluster.waitUntilServing()
-        #expect(cluster.log(0).contains("settings of a first start are ignored"))
+        #expect(cluster.log(0).contains("ignoring the bootstrap settings"))
         #expect(cluster.log(0).contains("names=--initial-cluster"))
         let client = try await RawClient.connect(port: cluster.clientPorts[0])
         #expect(try await client.all(prefix: "key").count == 20)
@@ -144,7 +144,7 @@ struct StartupTests {
         let before = cluster.log(0).count
         try cluster.start(0)
         try await cluster.waitUntilServing()
-        #expect(!cluster.log(0).dropFirst(before).contains("of a first start"))
+        #expect(!cluster.log(0).dropFirst(before).contains("bootstrap settings"))
     }
 
     @Test("an etcd data directory is rejected and left unchanged")
@@ -214,7 +214,7 @@ struct StartupTests {
         try Data(bytes).write(to: URL(fileURLWithPath: path))
         let result = try kvserver(cluster.arguments(0))
         #expect(result.code == 65)
-        #expect(result.errors.contains("start the version that wrote it"), "\(result.errors)")
+        #expect(result.errors.contains("start the release that wrote it"), "\(result.errors)")
     }
 
     @Test("SIGTERM during an entry does not count as a crash")

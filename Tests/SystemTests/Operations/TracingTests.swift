@@ -110,7 +110,7 @@ import Testing
         // Nothing is sent to a collector whose certificate cannot be verified.
         try await call()
         try await eventually("the log has the reason: \(cluster.log(0))") {
-            cluster.log(0).contains("isn't in the system's list")
+            cluster.log(0).contains("is not in the system's CA list")
         }
         #expect(Self.objects(collector.output).count == 1)
         #expect(cluster.terminate(0) == 0)
@@ -147,9 +147,9 @@ import Testing
             .flatMap { $0.split(separator: " ").last }.flatMap { Int($0) }
         #expect((dropped ?? 0) > 300)
         try await eventually("the log has a warning") {
-            cluster.log(0).contains("the trace collector doesn't take spans")
+            cluster.log(0).contains("cannot export spans to the trace collector")
         }
-        #expect(cluster.log(0).components(separatedBy: "doesn't take spans").count == 2)
+        #expect(cluster.log(0).components(separatedBy: "cannot export spans").count == 2)
     }
 
     @Test("the log line of a slow request has its client, key, latency and slowest step")
@@ -169,7 +169,7 @@ import Testing
         await client.connection.close()
 
         func slow() -> [String: Any]? {
-            Self.objects(cluster.log(0)).first { $0["msg"] as? String == "a call was slow" }
+            Self.objects(cluster.log(0)).first { $0["msg"] as? String == "slow request" }
         }
         try await eventually("the request is logged") { slow() != nil }
         let line = try #require(slow())
@@ -195,7 +195,7 @@ import Testing
         }
         try await eventually("the request is logged") { failed() != nil }
         let line = try #require(failed())
-        #expect(line["msg"] as? String == "a call failed: etcdserver: requested lease not found")
+        #expect(line["msg"] as? String == "request failed: etcdserver: requested lease not found")
         #expect(line["request"] as? String == "lease 1f")
         #expect(line["level"] as? String == "info")
     }

@@ -105,7 +105,7 @@ def new_checks(martlet: Martlet) -> None:
         define(martlet, "services/slow.json", {"services": [{"name": n, "port": 1, "check": check} for n in names]})
         assert wait_for(lambda: in_service(martlet) == names)
     log = (martlet.directory / "a.log").read_text()
-    assert "to make room for health checks" in log and "can't be started" not in log
+    assert "to free file descriptors for health checks" in log and "cannot start" not in log
 
 
 def shutdown(martlet: Martlet) -> None:

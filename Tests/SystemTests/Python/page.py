@@ -461,12 +461,12 @@ def lists_what_breaks_a_rule(page):
     fill("#rule-prefix", "/ruled/")
     fill("#rule", "integer 1..many")
     page.click("Save")
-    page.shows("dialog .failure", "this is no rule")
+    page.shows("dialog .failure", "invalid validation rule")
     fill("#rule", "integer 1..65535")
     fill("#reason", "only ports")
     page.click("Save")
     page.shows("#view", "/ruled/: 1 value of 2 would be rejected")
-    page.shows(".names", "/ruled/port: 70000 is more than the most allowed, 65535")
+    page.shows(".names", "/ruled/port: 70000 is greater than the maximum, 65535")
     assert get("martlet/rules//ruled/") == b"integer 1..65535"
     # A second one for the same keys isn't put over it unseen.
     page.click("New rule …")

@@ -58,7 +58,7 @@ terminal.wait_for("Password of root: ")
 terminal.type("one\r")
 terminal.wait_for("again")
 terminal.type("other\r")
-terminal.wait_for("the passwords are different")
+terminal.wait_for("the passwords do not match")
 terminal.end(2)
 
 terminal = Terminal("auth", "enable")

@@ -170,9 +170,9 @@ with tempfile.TemporaryDirectory() as folder:
     assert edit('test -t 1 && echo new > "$1"\n')[::2] == (0, [])
     assert kvctl("get", "edit/a", "--print-value-only") == "new\n"
     code, text, drafts = edit("exit 3\n")
-    assert code == 1 and "nothing is saved" in text and drafts == [], (text, drafts)
+    assert code == 1 and "nothing was saved" in text and drafts == [], (text, drafts)
     code, text, drafts = edit('echo half > "$1"\nexit 3\n')
-    assert code == 1 and "nothing is saved" in text, text
+    assert code == 1 and "nothing was saved" in text, text
     kept = re.search(r"your text is in (\S+)", text).group(1)
     assert open(kept).read() == "half\n" and len(drafts) == 1
     assert kvctl("get", "edit/a", "--print-value-only") == "new\n"

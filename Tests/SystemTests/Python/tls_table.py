@@ -67,10 +67,10 @@ def common_rows(root):
     deep = leaf(lower)
     yield Row("two intermediates", [deep, lower, upper], [root])
     yield Row("unordered chain with extras", [deep, root, upper, stranger, lower], [root])
-    yield Row("missing intermediate", [deep, lower], [root], "isn't in")
+    yield Row("missing intermediate", [deep, lower], [root], "is not in")
     yield Row("intermediate as anchor", [leaf(team)], [team])
     yield Row("the same with the full chain", [leaf(team), team, stranger], [team])
-    yield Row("the anchor's parent", [leaf(stranger), stranger], [team], "isn't in")
+    yield Row("the anchor's parent", [leaf(stranger), stranger], [team], "is not in")
     pinned, own = leaf(stranger), leaf(None)
     yield Row("pinned leaf", [pinned], [pinned])
     yield Row("pinned self-signed leaf", [own], [own])
@@ -101,7 +101,7 @@ def common_rows(root):
         yield Row(f"other key under the {title}'s name", [unmarked], [anchor], "signature")
 
     yield Row("expired leaf", [leaf(root, valid=EXPIRED)], [root], "expired on")
-    yield Row("future leaf", [leaf(root, valid=FUTURE)], [root], "isn't valid before")
+    yield Row("future leaf", [leaf(root, valid=FUTURE)], [root], "is not valid before")
     lapsed = ca(root, valid=EXPIRED)
     renewed = ca(root, name=lapsed.name, key=lapsed)
     yield Row("expired intermediate", [leaf(lapsed), lapsed], [root], "expired on")
@@ -310,7 +310,7 @@ def check_servers(root, rows):
             ("long line", "server.crt", b"\n".join([lines[0], b"".join(lines[1:-1]), lines[-1]])),
         ]:
             install(path, content)
-            expect(title, get(ports.client, context()) and "can't be used" not in log())
+            expect(title, get(ports.client, context()) and "cannot load" not in log())
 
 
 def check_protocols(root, ports):

@@ -41,7 +41,8 @@ struct TLSChangeTests {
         let second = try authority.issue("second")
         try replace(own.certificate, by: text(second.certificate))
         #expect(try member.handshake().contains("subject=CN = first"))
-        try await member.expectLog("certificates changed and can't be used, the former ones go on")
+        try await member.expectLog(
+            "cannot load the changed TLS certificates; keeping the previous ones")
         try replace(own.key, by: text(second.key))
         #expect(try member.handshake().contains("subject=CN = second"))
 

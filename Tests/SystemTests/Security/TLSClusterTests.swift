@@ -31,7 +31,7 @@ struct TLSClusterTests {
     /// Whether a peer port accepts plaintext connections.
     private func admitsPlain(_ port: Int) throws -> Bool {
         let answer = try run("curl", ["-sS", "-m", "2", "http://127.0.0.1:\(port)/"])
-        return !answer.output.contains("speaks TLS only")
+        return !answer.output.contains("accepts only TLS")
     }
 
     @Test(
@@ -55,13 +55,13 @@ struct TLSClusterTests {
         let stranger = try other.issue("n2")
         try cluster.start(2, secured(cluster, 2) + flags(authority, stranger))
         let reason =
-            "was issued by \"CN=Other CA\", whose certificate isn't in --peer-trusted-ca-file"
+            "was issued by \"CN=Other CA\", whose certificate is not in --peer-trusted-ca-file"
         try await eventually("its peers log the reason: \(cluster.log(0))") {
             cluster.log(0).contains(reason) || cluster.log(1).contains(reason)
         }
         try await eventually("the rejected member logs the reason: \(cluster.log(2))") {
             cluster.log(2).contains(
-                "a member can't be reached over TLS: the other side doesn't trust")
+                "cannot connect to a member over TLS: the other side does not trust")
         }
         #expect(try kvctl(cluster, ["get", "a"]) == "a\n1\n")
         cluster.kill9(2)
@@ -94,7 +94,7 @@ struct TLSClusterTests {
             try cluster.start(0, secured(cluster, 0) + flags(authority, own) + judging)
             try cluster.start(1, secured(cluster, 1) + flags(authority, pair))
             try await eventually("\(text) in \(cluster.log(0))") { cluster.log(0).contains(text) }
-            #expect(!cluster.log(0).contains("made a new data directory"))
+            #expect(!cluster.log(0).contains("initialized a new data directory"))
         }
     }
 

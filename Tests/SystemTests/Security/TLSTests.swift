@@ -121,10 +121,10 @@ struct TLSTests {
             kvctl,
             ["--endpoints", member.endpoint, "--cacert", other.certificate, "get", "a"])
         #expect(
-            stranger.errors.contains("issued by \"CN=Test CA\", whose certificate isn't in"),
+            stranger.errors.contains("issued by \"CN=Test CA\", whose certificate is not in"),
             "\(stranger.errors)")
         let system = try run(kvctl, ["--endpoints", member.endpoint, "get", "a"])
-        #expect(system.errors.contains("isn't in the system's list"), "\(system.errors)")
+        #expect(system.errors.contains("is not in the system's CA list"), "\(system.errors)")
         let skipping = try run(
             kvctl,
             [
@@ -132,10 +132,10 @@ struct TLSTests {
             ])
         #expect(skipping.output == "OK\n", "\(skipping.errors)")
         let plain = try run(kvctl, ["--endpoints", "http://127.0.0.1:\(member.port)", "get", "a"])
-        #expect(plain.errors.contains("write https:// in front"), "\(plain.errors)")
-        try await member.expectLog("closing a client's connection: it doesn't speak TLS")
+        #expect(plain.errors.contains("use https://"), "\(plain.errors)")
+        try await member.expectLog("closing a client connection: the client uses plaintext")
         let page = try run("curl", ["-sS", "http://127.0.0.1:\(member.port)/health"])
-        #expect(page.output.contains("write https://"), "\(page)")
+        #expect(page.output.contains("use https://"), "\(page)")
     }
 
     @Test("kvctl distinguishes an expired server certificate from one for another host")
@@ -163,7 +163,7 @@ struct TLSTests {
         try await newest.wait()
         #expect(try newest.handshake(["-tls1_3"]).contains("Verification: OK"))
         #expect(try newest.handshake(["-tls1_2"]).contains("alert protocol version"))
-        try await newest.expectLog("speaks no version of TLS that this one may")
+        try await newest.expectLog("no TLS version in common")
 
         let suite = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"
         let older = try Member(
@@ -219,7 +219,7 @@ struct TLSTests {
 
         let other = try TestAuthority(name: "Other CA")
         let refused: [(name: String, flags: [String], text: String)] = [
-            ("nobody", [], "the other side shows no certificate, and has to"),
+            ("nobody", [], "the other side presented no certificate, but one is required"),
             ("revoked", revoked.flags, "\"CN=mallory\" (serial"),
             (
                 "expired", try authority.issue("old", hosts: "", days: -9 ..< -2).flags,
@@ -231,7 +231,7 @@ struct TLSTests {
             ),
             (
                 "stranger", try other.issue("eve", hosts: "").flags,
-                "was issued by \"CN=Other CA\", whose certificate isn't in --trusted-ca-file"
+                "was issued by \"CN=Other CA\", whose certificate is not in --trusted-ca-file"
             ),
         ]
         for attempt in refused {
@@ -239,7 +239,7 @@ struct TLSTests {
             #expect(result.code != 0, "\(attempt.name) was admitted")
             try await member.expectLog(attempt.text)
         }
-        for text in [" expired on 20", " isn't valid before 20", " was revoked on 20"] {
+        for text in [" expired on 20", " is not valid before 20", " was revoked on 20"] {
             try await member.expectLog(text)
         }
         #expect(!member.cluster.log(0).contains("PRIVATE"))

@@ -113,8 +113,8 @@ struct BackupRetentionTests {
             (["--dir", "/dev/null/d", "--keep", "7d"], "such as --keep 7"),
             (["--dir", "/dev/null/d", "--keep", ""], "omit --keep to keep all"),
             (["/dev/null/f", "--keep", "3"], "replace FILE with --dir"),
-            (["/dev/null/f", "--dir", "/dev/null/d"], "give one of them"),
-            (["--dir", ""], "give FILE, or --dir"), ([], "give FILE, or --dir"),
+            (["/dev/null/f", "--dir", "/dev/null/d"], "pass one of them"),
+            (["--dir", ""], "pass FILE, or --dir"), ([], "pass FILE, or --dir"),
         ])
     func usage(arguments: [String], message: String) throws {
         let result = try run(

@@ -90,12 +90,12 @@ struct DoctorTests {
 
         cluster.kill9(2)
         let down = try await fault("members", of: cluster)
-        #expect(down.contains("n2: doesn't answer") && down.contains("systemctl start martlet"))
+        #expect(down.contains("n2: does not respond") && down.contains("systemctl start martlet"))
         try await expectWell(cluster) { try cluster.start(2) }
 
         let frozen = try cluster.processIdentifier(1)
         kill(frozen, SIGSTOP)
-        #expect(try await fault("members", of: cluster).contains("it hangs"))
+        #expect(try await fault("members", of: cluster).contains("it is frozen"))
         try await expectWell(cluster) { kill(frozen, SIGCONT) }
 
         for position in [0, 1] { cluster.kill9(position) }
@@ -107,7 +107,7 @@ struct DoctorTests {
         let started = ContinuousClock.now
         cluster.kill9(2)
         let nobody = try kvctl(cluster, "doctor")
-        #expect(nobody.code == 1 && nobody.output.contains("no endpoint answers"), "\(nobody)")
+        #expect(nobody.code == 1 && nobody.output.contains("no endpoint responds"), "\(nobody)")
         #expect(ContinuousClock.now - started < .seconds(10))
         try await expectWell(cluster) { try cluster.startAll() }
     }
@@ -124,7 +124,7 @@ struct DoctorTests {
         try await eventually("\(cluster.log(2))") {
             let found = try kvctl(cluster, "doctor")
             return found.code == 1
-                && faults(found.output).contains { $0.contains("n2: its peers don't reach it") }
+                && faults(found.output).contains { $0.contains("n2: its peers cannot reach it") }
         }
         try await expectWell(cluster) {
             cluster.kill9(2)
@@ -304,7 +304,7 @@ struct DoctorTests {
             var last = (output: "", errors: "", code: Int32(-1))
             try await eventually("\(last) \(members.errors)") {
                 last = try doctor()
-                return last.output.contains("2 of 2 voters answer")
+                return last.output.contains("2 of 2 voters respond")
             }
             #expect(last.code == code, "\(last)")
             let found = faults(last.output)
@@ -313,7 +313,11 @@ struct DoctorTests {
                 let unknown = last.output.split(separator: "\n").filter { $0.hasPrefix("unknown") }
                 #expect(unknown.count == 7, "\(last.output)")
             } else {
-                #expect(found.count == 1 && found[0].contains("e2: runs API version 3.4.30, but other members run 3.5.1"))
+                #expect(
+                    found.count == 1
+                        && found[0].contains(
+                            "e2: runs API version 3.4.30, but other members run 3.5.1")
+                )
             }
             members.send(SIGKILL)
             _ = try await members.exitCode()
@@ -350,7 +354,8 @@ struct DoctorTests {
         let stray = try run(
             ProcessCluster.program("kvctl").path,
             ["doctor", "--endpoints", "\(cluster.endpoints),127.0.0.1:\(port)"])
-        #expect(stray.code == 1 && stray.output.contains("isn't this cluster's"), "\(stray)")
+        #expect(
+            stray.code == 1 && stray.output.contains("does not belong to this cluster"), "\(stray)")
         #expect(stray.output.contains("kvctl doctor --endpoints http://\(cluster.endpoints)"))
     }
 }

@@ -105,13 +105,13 @@ struct KvctlLeaseTests {
         try await eventually("\(holder.errors)") { try await client.count(prefix: "svc/") == 2 }
         await client.connection.close()
         cluster.kill9(0)
-        try await eventually("\(holder.errors)") { holder.errors.contains("renewing again") }
+        try await eventually("\(holder.errors)") { holder.errors.contains("retrying the renewal") }
         try cluster.start(0)
         try await cluster.waitUntilServing()
         let again = try await RawClient.connect(port: cluster.clientPorts[0])
         // Whether the lease survived or was replaced, the keys must stay from now on.
         try await eventually("\(holder.errors)") {
-            holder.errors.components(separatedBy: "holds, TTL").count >= 3
+            holder.errors.components(separatedBy: "is active, TTL").count >= 3
         }
         let start = ContinuousClock.now
         while ContinuousClock.now - start < .seconds(4) {

@@ -33,8 +33,8 @@ struct KvctlSafetyTests {
             """#)
         #expect(
             output == """
-                 can't read stdin: Bad file descriptor
-                 can't read stdin: Bad file descriptor
+                 cannot read stdin: Bad file descriptor
+                 cannot read stdin: Bad file descriptor
                 exit 1
                 k
                 precious
@@ -87,7 +87,7 @@ struct KvctlSafetyTests {
         #expect(try history("k") == whole)
         #expect(
             try harness.kvctl("history", "k").errors.contains(
-                "before revision \(first + 3) only what people changed is known"))
+                "revisions before \(first + 3) are compacted; only manual changes are retained"))
         #expect(try history("other") == "revision \(first + 3) PUT version 1\n+ x\n")
         #expect(try harness.kvctl("history", "never").code == 1)
         #expect(try harness.kvctl("put", "k", "--from-rev", "\(first)").output == "OK\n")

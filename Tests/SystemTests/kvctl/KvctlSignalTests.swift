@@ -88,7 +88,7 @@ struct KvctlSignalTests {
         _ = try await client.put("cfg/a", "new")
         try await eventually("\(runner.errors)") { text(harness.path("runs")).contains("new") }
         try await eventually("\(viewer.errors)") { viewer.output.contains("cfg/a\nnew\n") }
-        #expect(runner.errors.contains("the cluster was made anew"))
+        #expect(runner.errors.contains("the cluster was rebuilt"))
         _ = try await client.put("cfg/a", "newer")
         try await eventually("\(runner.errors)") { text(harness.path("runs")).contains("newer") }
         try await eventually("\(viewer.errors)") { viewer.output.contains("newer") }

@@ -160,13 +160,13 @@ struct KvctlWatchTests {
         try await eventually("\(watch.errors)") { lines(cluster).count == 2 }
         await client.connection.close()
         cluster.kill9(0)
-        try await eventually("\(watch.errors)") { watch.errors.contains("trying again") }
+        try await eventually("\(watch.errors)") { watch.errors.contains("retrying") }
         try cluster.start(0)
         try await cluster.waitUntilServing()
         let again = try await RawClient.connect(port: cluster.clientPorts[0])
         let third = try await again.put("cfg/a", "3")
         try await eventually("\(watch.errors)") { lines(cluster).count >= 3 }
-        #expect(watch.errors.contains("following again at"))
+        #expect(watch.errors.contains("the watch resumed at"))
         let fourth = try await again.put("cfg/a", "4")
         try await eventually("\(watch.errors)") { lines(cluster).count >= 4 }
         #expect(lines(cluster) == [first, second, third, fourth].map { "\($0)" })
@@ -245,7 +245,7 @@ struct KvctlWatchTests {
             text(harness.path("alone.env")) == "CFG_PORT=81\n"
         }
         let refused = try harness.kvctl("watch", "cfg/", "--env", variables, "--rev", "1")
-        #expect(refused.code != 0 && refused.errors.contains("leave out --rev"))
+        #expect(refused.code != 0 && refused.errors.contains("omit --rev"))
         let missing = try harness.kvctl("watch", "cfg/", "--env", harness.path("no/file"))
         #expect(missing.code == 1 && missing.errors.contains("no/file: No such file"))
     }
