@@ -108,7 +108,7 @@ let package = Package(
 
         library("Sources/Store/Bounds"),
         library(
-            "Sources/Store/ValueRules",
+            "Sources/Store/Validation",
             [
                 "ConfigDocuments", "IPAddresses", "JSONCoding", "PrefixMap", "RegularExpressions",
                 "Settings", "TextDecoding", "YAMLParsing",
@@ -148,7 +148,7 @@ let package = Package(
                 "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore", "Release",
                 "Replica",
                 "SecureTransport", "ServiceProcess", "Settings", "SocketTransport", "TextDecoding",
-                "ValueRules", "WebUI", "YAMLParsing",
+                "Validation", "WebUI", "YAMLParsing",
             ]),
 
         library(
@@ -179,7 +179,7 @@ let package = Package(
                 "FileAccess", "JSONCoding", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
                 "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
                 "SocketTransport",
-                "ValueRules",
+                "Validation",
             ]),
 
         library("Sources/Agent/GoTemplate", ["TextDecoding"]),
@@ -219,7 +219,7 @@ let package = Package(
             [
                 "ByteCoding", "Certificates", "DurableLog", "EtcdBackup", "EtcdJSON",
                 "EtcdMessages", "EtcdWire", "HTTP2", "JSONCoding", "KVCore", "NIOCore", "NIOHPACK",
-                "RaftCore", "Replica", "SwiftProtobuf", "TestSupport", "ValueRules",
+                "RaftCore", "Replica", "SwiftProtobuf", "TestSupport", "Validation",
             ]),
         program("Sources/Proof/kvfuzz", ["ArgumentParser", "Fuzzing"]),
 
@@ -253,6 +253,9 @@ let package = Package(
         tests(
             "Tests/Agent/TemplateFunctionsTests",
             ["GoTemplate", "TemplateFunctions", "TestSupport"], exclude: ["Cases", "Samples"]),
+        tests(
+            "Tests/Client/DeprecatedNamesTests",
+            ["KVClient", "KVConfiguration", "KVDiscovery", "KVRollouts"]),
         tests(
             "Tests/Client/KVClientTests",
             ["Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "KVClient", "NIOCore", "NIOPosix"]),
@@ -295,7 +298,7 @@ let package = Package(
                 "AgentCore", "ByteCoding", "Certificates", "ClientCommand", "DurableLog",
                 "EtcdBackup", "EtcdMessages", "EtcdWire", "Fuzzing", "GoTemplate", "HTTP2",
                 "KVClient", "KVCore", "KVDiscovery", "KVServer", "NIOCore", "NIOHPACK", "RaftCore",
-                "Replica", "TestSupport", "ValueRules", "kvctl",
+                "Replica", "TestSupport", "Validation", "kvctl",
             ], exclude: ["Corpus"]),
         tests(
             "Tests/Proof/SimulationTests",
@@ -313,7 +316,7 @@ let package = Package(
                 "TestSupport",
             ]),
         tests(
-            "Tests/Store/ValueRulesTests", ["JSONCoding", "TestSupport", "ValueRules"],
+            "Tests/Store/ValidationTests", ["JSONCoding", "TestSupport", "Validation"],
             exclude: ["Cases", "Reference"]),
         tests(
             "Tests/Support/RegularExpressionsTests", ["RegularExpressions"],

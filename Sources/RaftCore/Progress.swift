@@ -4,7 +4,7 @@ import Bounds
 struct Progress: Equatable, Sendable {
     enum Mode: Equatable, Sendable {
         /// The match index is unknown, so the leader sends one append at a time.
-        case probe(awaitingAnswer: Bool)
+        case probe(awaitingResponse: Bool)
         /// The logs match up to `match`, and appends are pipelined.
         case replicate
         /// The leader is reading these entries from disk.
@@ -13,7 +13,7 @@ struct Progress: Equatable, Sendable {
         case snapshot(LogIndex)
     }
 
-    var mode: Mode = .probe(awaitingAnswer: false)
+    var mode: Mode = .probe(awaitingResponse: false)
     /// The peer's durable log matches the leader's up to this index. It never decreases within a
     /// term.
     private(set) var match: LogIndex = 0
@@ -54,7 +54,7 @@ struct Progress: Equatable, Sendable {
         } else if match > 0 {
             next = match + 1
         }
-        mode = .probe(awaitingAnswer: false)
+        mode = .probe(awaitingResponse: false)
         inflight.removeAll()
     }
 

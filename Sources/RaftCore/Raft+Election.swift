@@ -33,7 +33,7 @@ extension Raft {
     }
 
     /// Whether this member is the leader or has had contact with it within an election timeout.
-    func hearsLeader(now: Microseconds) -> Bool {
+    func hasRecentLeader(now: Microseconds) -> Bool {
         switch role {
         case .leader: true
         case .follower:
@@ -130,8 +130,8 @@ extension Raft {
     /// 2. Its successor lacks that entry, replicates new entries only to the learner, and fails
     ///    permanently.
     /// 3. The first leader now needs the learner's vote, but its log is older.
-    private mutating func noteRefusal(now: Microseconds) {
-        guard !canCampaign, !hearsLeader(now: now),
+    private mutating func noteRejection(now: Microseconds) {
+        guard !canCampaign, !hasRecentLeader(now: now),
             configuration.contains(id) || configurationIndex > commitIndex
         else { return }
         isCountedOn = true
@@ -163,9 +163,9 @@ extension Raft {
         _ request: Message.VoteRequest, message: Message, now: Microseconds
     ) {
         let isCovered = log.isCovered(byLastIndex: request.lastIndex, lastTerm: request.lastTerm)
-        if !isCovered { noteRefusal(now: now) }
+        if !isCovered { noteRejection(now: now) }
         if !isCovered { stopDeferring(now: now) }
-        let granted = message.term > term && !hearsLeader(now: now) && isCovered
+        let granted = message.term > term && !hasRecentLeader(now: now) && isCovered
         if granted { makeWay(for: message.from, request, now: now) }
         // A grant carries the requested term. A rejection carries this member's term, so that the
         // sender learns it.

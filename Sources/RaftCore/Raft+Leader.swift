@@ -161,8 +161,8 @@ extension Raft {
             // next change.
             let next = progress[peer]!.next
             switch progress[peer]!.mode {
-            case .probe(let awaitingAnswer):
-                if awaitingAnswer || !progress[peer]!.isConnected { return sent }
+            case .probe(let awaitingResponse):
+                if awaitingResponse || !progress[peer]!.isConnected { return sent }
             case .replicate:
                 if next > log.lastIndex || progress[peer]!.inflight.isFull(settings) {
                     return sent
@@ -221,7 +221,7 @@ extension Raft {
             progress[peer]!.sentCommit, min(commitIndex, append.lastIndex))
         switch progress[peer]!.mode {
         case .probe:
-            progress[peer]!.mode = .probe(awaitingAnswer: true)
+            progress[peer]!.mode = .probe(awaitingResponse: true)
         case .replicate:
             guard let range else { return }
             let bytes = range.reduce(0) { $0 + log.byteCount(at: $1) }
@@ -237,7 +237,7 @@ extension Raft {
         guard role == .leader, case .reading(let wanted)? = progress[peer]?.mode else { return }
         guard wanted == range else { return }
         let isKnownToMatch = progress[peer]!.match + 1 == range.lowerBound
-        progress[peer]!.mode = isKnownToMatch ? .replicate : .probe(awaitingAnswer: false)
+        progress[peer]!.mode = isKnownToMatch ? .replicate : .probe(awaitingResponse: false)
         guard range.lowerBound > log.base.index, range.upperBound <= log.lastIndex else {
             progress[peer]!.becomeProbe()
             replicate(to: peer)
@@ -333,7 +333,7 @@ extension Raft {
         guard snapshot.position.index > 0 else {
             // There is no snapshot yet. The next heartbeat response triggers another probe.
             progress[peer]!.becomeProbe()
-            progress[peer]!.mode = .probe(awaitingAnswer: true)
+            progress[peer]!.mode = .probe(awaitingResponse: true)
             pending.effects.append(.wantSnapshot)
             return
         }
@@ -349,12 +349,12 @@ extension Raft {
         confirmReads()
         guard progress[peer]!.match < log.lastIndex else { return }
         switch progress[peer]!.mode {
-        case .probe(awaitingAnswer: true):
+        case .probe(awaitingResponse: true):
             // The peer is alive, but the probe or its response may have been lost.
-            progress[peer]!.mode = .probe(awaitingAnswer: false)
+            progress[peer]!.mode = .probe(awaitingResponse: false)
             replicate(to: peer)
         case .probe, .replicate:
-            if !replicate(to: peer), case .replicate = progress[peer]!.mode { tellOfLoss(to: peer) }
+            if !replicate(to: peer), case .replicate = progress[peer]!.mode { reportLoss(to: peer) }
         case .reading, .snapshot:
             break
         }
@@ -362,7 +362,7 @@ extension Raft {
 
     /// Sends an empty append, which the peer rejects if an earlier append was lost. If the
     /// preceding entry has been compacted, sends a snapshot instead.
-    private mutating func tellOfLoss(to peer: MemberID) {
+    private mutating func reportLoss(to peer: MemberID) {
         if progress[peer]!.next - 1 < log.base.index {
             beginSnapshot(to: peer)
         } else {

@@ -111,7 +111,7 @@ extension Raft {
     /// The time at which reads stop waiting for only the chosen voters.
     var roundsDeadline: Microseconds {
         guard roundVoters.chosen != nil, let since = rounds.oldestSince else { return .max }
-        return since + settings.readPatienceMicroseconds
+        return since + settings.readQuorumTimeoutMicroseconds
     }
 
     /// Extends pending and future rounds to all voters, because a chosen voter may be unresponsive

@@ -16,14 +16,14 @@ extension Raft {
             return
         case .voteRequest(let request) where message.term > term && !request.isTransfer:
             // Ignore vote requests while the current leader is alive (thesis 4.2.3).
-            if hearsLeader(now: now) { return }
+            if hasRecentLeader(now: now) { return }
         default:
             break
         }
         if message.term > term {
             becomeFollower(term: message.term, leader: nil, now: now)
         } else if message.term < term {
-            answerStale(message)
+            respondToStale(message)
             return
         }
         receiveCurrent(message, now: now)
@@ -71,7 +71,7 @@ extension Raft {
     }
 
     /// Responds to a message of an earlier term, so that a deposed leader learns the current term.
-    private mutating func answerStale(_ message: Message) {
+    private mutating func respondToStale(_ message: Message) {
         switch message.body {
         case .append, .heartbeat:
             sendWhenTermDurable(

@@ -24,7 +24,7 @@ extension Raft {
             replicate(to: peer)
         } else {
             // Wait for a heartbeat response before retrying.
-            progress[peer]!.mode = .probe(awaitingAnswer: true)
+            progress[peer]!.mode = .probe(awaitingResponse: true)
         }
     }
 

@@ -108,7 +108,7 @@ public struct RaftSettings: Equatable, Sendable {
     /// The read rate at which the leader sends read rounds to only a quorum of the voters.
     public var manyReadsPerSecond = 8_000
     /// How long reads wait for that quorum before the round is sent to all voters.
-    public var readPatienceMicroseconds: Microseconds = 10_000
+    public var readQuorumTimeoutMicroseconds: Microseconds = 10_000
     /// The payload size of the no-op entry that a new leader appends.
     public var noOpByteCount: UInt32 = 0
     /// The payload digest of the no-op entry.

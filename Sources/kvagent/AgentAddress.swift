@@ -3,7 +3,7 @@ import Settings
 
 /// The listen addresses of `--http` and `--dns`.
 enum AgentAddress {
-    static let usual = "127.0.0.1:2390"
+    static let defaultHTTP = "127.0.0.1:2390"
 
     /// Parses `HOST:PORT`; returns nil for `none`.
     static func parse(

@@ -14,7 +14,7 @@ enum HostName {
 }
 
 /// Determines the default advertised address.
-enum OwnAddress {
+enum AdvertisedAddress {
     /// The local address that routes to the store. If the store is on this machine, it is the first
     /// address that is neither loopback nor link-local.
     static func find(toward endpoints: [Endpoint]) -> String {
@@ -63,8 +63,8 @@ enum OwnAddress {
 }
 
 /// The default of `--state`.
-enum StateFolder {
-    static var usual: String {
+enum StateDirectory {
+    static var defaultPath: String {
         // systemd sets this to the directory that it created for the unit.
         if let folder = variable("STATE_DIRECTORY") { return folder }
         if geteuid() == 0 { return "/var/lib/kvagent" }

@@ -13,7 +13,7 @@ struct OnceOptions: ParsableArguments {
     var dryRun = false
 
     @Option(help: "How long --once and --dry-run wait for missing data.")
-    var wait = DurationText(.seconds(30))
+    var wait = DurationArgument(.seconds(30))
 
     /// Runs `--once` or `--dry-run` if either is set, and returns whether it did.
     ///
@@ -23,7 +23,7 @@ struct OnceOptions: ParsableArguments {
         let deadline = ContinuousClock.now + wait.duration
         let result =
             dryRun ? await showDifferences(agent, deadline) : try await write(agent, deadline)
-        var failures = await agent.templateFaults.map { "\($0)" } + result.failures
+        var failures = await agent.templateErrors.map { "\($0)" } + result.failures
         if result.templateCount == 0, failures.isEmpty {
             if !FileManager.default.fileExists(atPath: directory) {
                 failures.append(
@@ -43,14 +43,14 @@ struct OnceOptions: ParsableArguments {
     private func write(_ agent: Agent, _ deadline: ContinuousClock.Instant) async throws -> Outcome
     {
         let files = try await agent.writeFiles(until: deadline)
-        return (files.count, files.filter { !$0.isInStep }.map { "\($0.path): \($0.text)" })
+        return (files.count, files.filter { !$0.isUpToDate }.map { "\($0.path): \($0.text)" })
     }
 
     private func showDifferences(_ agent: Agent, _ deadline: ContinuousClock.Instant) async
         -> Outcome
     {
         var failures: [String] = []
-        let outcomes = await agent.tryFiles(until: deadline)
+        let outcomes = await agent.renderFiles(until: deadline)
         for (definition, outcome) in outcomes {
             switch outcome {
             case .failure(let error): failures.append("\(error)")

@@ -24,7 +24,7 @@ struct RenderCommand: AsyncParsableCommand {
     var datacenter = "dc1"
 
     @Option(help: "How long to wait for missing data.")
-    var wait = DurationText(.seconds(5))
+    var wait = DurationArgument(.seconds(5))
 
     @OptionGroup var connection: ConnectionOptions
 
@@ -32,13 +32,13 @@ struct RenderCommand: AsyncParsableCommand {
         let client = try connection.makeClient(program: "kvagent")
         let template = try TemplateDefinition(file: file, dialect: dialect, prefix: prefix)
         var machine = ServiceDefinition.Machine(
-            node: HostName.current, address: OwnAddress.find(toward: client.endpoints))
+            node: HostName.current, address: AdvertisedAddress.find(toward: client.endpoints))
         machine.datacenter = datacenter.lowercased()
-        let trial = TemplateTrial(client, InstanceKeys(folder: instances), on: machine)
+        let trial = OneShotRenderer(client, InstanceKeys(prefix: instances), on: machine)
         do {
             let contents = try await trial.render(template, until: .now + wait.duration)
             try FileIO.writeAll(contents, to: 1, name: "stdout")
-        } catch let failure as TemplateTrial.Failure {
+        } catch let failure as OneShotRenderer.Failure {
             throw CommandFailure(failure.description)
         }
         await client.shutdown()

@@ -71,7 +71,7 @@ struct RunCommand: AsyncParsableCommand {
     var instances = "/services/"
 
     @Option(help: "TTL of the lease that keeps this node's instances registered.")
-    var ttl = DurationText(.seconds(15))
+    var ttl = DurationArgument(.seconds(15))
 
     @Option(help: ArgumentHelp("Directory for the agent's state files.", valueName: "directory"))
     var state: String?
@@ -79,7 +79,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             "HTTP listen address, or none to disable HTTP.", valueName: "host:port"))
-    var http = AgentAddress.usual
+    var http = AgentAddress.defaultHTTP
 
     @Option(
         help: ArgumentHelp(
@@ -140,8 +140,8 @@ struct RunCommand: AsyncParsableCommand {
     }
 
     private func labels(of node: String) throws(CommandFailure) -> [String: String] {
-        do throws(InstanceIdentity.Fault) {
-            return try InstanceIdentity(labels.isEmpty ? node : "\(node),\(labels)").labels
+        do throws(Subscriber.Fault) {
+            return try Subscriber(labels.isEmpty ? node : "\(node),\(labels)").labels
         } catch {
             throw .usage("--labels: \(error)")
         }
@@ -173,21 +173,22 @@ struct RunCommand: AsyncParsableCommand {
                 "--datacenter takes 1 to 63 letters, digits, hyphens or underscores")
         }
         var machine = ServiceDefinition.Machine(
-            node: node, address: address ?? OwnAddress.find(toward: client.endpoints))
+            node: node, address: address ?? AdvertisedAddress.find(toward: client.endpoints))
         machine.datacenter = datacenter.lowercased()
         machine.zone = try ownZone()
         machine.prefersZone = preferZone
-        var settings = AgentSettings(machine: machine, stateFolder: state ?? StateFolder.usual)
-        settings.serviceFolders = [config + "/services"]
-        settings.templateFolders = [config + "/templates"] + templates
-        settings.portFolders = [config + "/ports"]
+        var settings = AgentSettings(
+            machine: machine, stateDirectory: state ?? StateDirectory.defaultPath)
+        settings.serviceDirectories = [config + "/services"]
+        settings.templateDirectories = [config + "/templates"] + templates
+        settings.proxyDirectories = [config + "/ports"]
         settings.storedPrefix =
             configKeys.isEmpty ? nil : configKeys.replacing("{node}", with: node)
         settings.trustsStore = trustStore
         settings.labels = try labels(of: node)
-        settings.instances = InstanceKeys(folder: instances)
+        settings.instances = InstanceKeys(prefix: instances)
         settings.ttlSeconds = ttl.duration.components.seconds
-        settings.leavesAtEnd = leave
+        settings.deregistersOnShutdown = leave
         settings.http = try AgentAddress.parse(http, flag: "--http")
         settings.dns = try AgentAddress.parse(dns, flag: "--dns")
         settings.zone = DNSZone(domain: domain)

@@ -12,7 +12,7 @@ struct StatusCommand: AsyncParsableCommand {
     private static let maxBytes = 64 << 20
 
     @Option(help: ArgumentHelp("HTTP address of the agent.", valueName: "host:port"))
-    var http = AgentAddress.usual
+    var http = AgentAddress.defaultHTTP
 
     @Flag(help: "Print the JSON that GET /status returns.")
     var json = false

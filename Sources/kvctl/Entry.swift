@@ -61,13 +61,13 @@ enum Entry {
             }
             return ExitStatus.success
         } catch let failure as CommandFailure {
-            if !failure.text.isEmpty { Output.complain(lines: failure.lines) }
+            if !failure.text.isEmpty { Output.printError(lines: failure.lines) }
             return failure.status
         } catch let error as FileError {
-            Output.complain(error.description)
+            Output.printError(error.description)
             return ExitStatus.failure
         } catch let error as KVClientError {
-            Output.complain(error.description)
+            Output.printError(error.description)
             return ExitStatus.of(error)
         } catch {
             return report(error, parsing: arguments)
@@ -83,10 +83,10 @@ enum Entry {
             return ExitStatus.success
         case .validationFailure:
             let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)
-            Output.complain(lines: failure.lines)
+            Output.printError(lines: failure.lines)
             return failure.status
         case let code:
-            if !text.isEmpty { Output.complain(KVCtl.message(for: error)) }
+            if !text.isEmpty { Output.printError(KVCtl.message(for: error)) }
             return code.rawValue
         }
     }

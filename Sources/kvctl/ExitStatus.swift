@@ -15,9 +15,9 @@ extension ExitStatus {
 }
 
 /// Runs a write. If its outcome is unknown, the error names `check`, a command that reveals it.
-func writing<Answer>(
-    check: @autoclosure () -> String, _ write: () async throws(KVClientError) -> Answer
-) async throws -> Answer {
+func writing<Response>(
+    check: @autoclosure () -> String, _ write: () async throws(KVClientError) -> Response
+) async throws -> Response {
     let failure: KVClientError
     do throws(KVClientError) {
         return try await write()

@@ -6,13 +6,13 @@ struct RaftCluster {
     struct Node {
         var raft: Raft
         /// The state that survives a crash, as of the last synced write.
-        var platter: Platter
+        var durable: DurableState
         var pendingWrites: [Persist] = []
         var holdsDisk = false
         var applied: LogIndex = 0
     }
 
-    struct Platter {
+    struct DurableState {
         var hardState = HardState(term: 0, vote: nil)
         var entries: [(entry: EntryMetadata, configuration: Configuration?)] = []
     }
@@ -32,10 +32,10 @@ struct RaftCluster {
         configuration = Configuration(
             voters: (1...voters).map { MemberID($0) },
             learners: (0..<learners).map { MemberID(voters + 1 + $0) })
-        for id in configuration.members { start(id, Platter()) }
+        for id in configuration.members { start(id, DurableState()) }
     }
 
-    private mutating func start(_ id: MemberID, _ platter: Platter) {
+    private mutating func start(_ id: MemberID, _ platter: DurableState) {
         boots += 1
         let base = SnapshotMark(position: .zero, configuration: configuration)
         let raft = Raft(
@@ -43,7 +43,7 @@ struct RaftCluster {
             baseConfiguration: configuration, entries: platter.entries,
             durableIndex: LogIndex(platter.entries.count), commitIndex: 0,
             seed: id &* 1_000 &+ boots, now: now)
-        nodes[id] = Node(raft: raft, platter: platter)
+        nodes[id] = Node(raft: raft, durable: platter)
         nodes[id]!.raft.step(.persisted(token: Raft.recoveryToken), now: now)
     }
 
@@ -111,16 +111,16 @@ struct RaftCluster {
 
     private mutating func record(_ persist: Persist, on id: MemberID) {
         let raft = nodes[id]!.raft
-        if let hardState = persist.hardState { nodes[id]!.platter.hardState = hardState }
+        if let hardState = persist.hardState { nodes[id]!.durable.hardState = hardState }
         if let truncation = persist.truncation {
-            nodes[id]!.platter.entries.removeLast(
-                nodes[id]!.platter.entries.count - Int(truncation))
+            nodes[id]!.durable.entries.removeLast(
+                nodes[id]!.durable.entries.count - Int(truncation))
         }
         guard let entries = persist.entries else { return }
         for index in entries {
             // If the entries were truncated meanwhile, a later write records the truncation.
             guard index <= raft.lastIndex else { break }
-            nodes[id]!.platter.entries.append(raft.metadata(at: index))
+            nodes[id]!.durable.entries.append(raft.metadata(at: index))
         }
     }
 
@@ -152,7 +152,7 @@ struct RaftCluster {
 
     mutating func crash(_ id: MemberID) {
         network.removeAll { $0.to == id }
-        start(id, nodes[id]!.platter)
+        start(id, nodes[id]!.durable)
     }
 
     // MARK: - The network

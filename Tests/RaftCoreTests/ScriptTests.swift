@@ -6,10 +6,10 @@ import Testing
 /// expected transcript. Set MARTLET_UPDATE_SCRIPTS=1 to regenerate the transcripts.
 @Suite("Golden scripts")
 struct ScriptTests {
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appendingPathComponent("Scripts")
     static let names =
-        (try? FileManager.default.contentsOfDirectory(atPath: folder.path))?
+        (try? FileManager.default.contentsOfDirectory(atPath: directory.path))?
         .filter { $0.hasSuffix(".txt") }.sorted() ?? []
 
     @Test("the script files are found")
@@ -17,7 +17,7 @@ struct ScriptTests {
 
     @Test("each script produces its recorded transcript", arguments: names)
     func script(name: String) throws {
-        let file = Self.folder.appendingPathComponent(name)
+        let file = Self.directory.appendingPathComponent(name)
         let text = try String(contentsOf: file, encoding: .utf8)
         var runner = ScriptRunner()
         let told = runner.run(text)

@@ -23,7 +23,7 @@ struct DiagnosisTests {
         status.leader = 1
         status.version = "3.6.0"
         (status.dbSize, status.dbSizeInUse, status.dbSizeQuota) = (1_000, 1_000, 10_000)
-        var answer = MemberAnswer(status: status, report: status.report)
+        var answer = MemberResponse(status: status, report: status.report)
         answer.report.version = "0.2.0"
         answer.report.historyBytes = 100
         answer.report.leaseBytes = 64
@@ -35,9 +35,10 @@ struct DiagnosisTests {
         answer.report.freeDiskBytes = 1 << 34
         answer.report.dataDirectory = "/var/lib/martlet"
         // The offset is half of the latency, so the clock is exact.
-        answer.clock = ClockReading(told: 10_000_000, asked: 9_900_000, took: .milliseconds(200))
+        answer.clock = ClockReading(
+            memberTime: 10_000_000, requestTime: 9_900_000, latency: .milliseconds(200))
         answer.alarms = []
-        return MemberState(member: member, answer: answer)
+        return MemberState(member: member, response: answer)
     }
 
     /// A fault that is injected into the second member.
@@ -48,7 +49,7 @@ struct DiagnosisTests {
         let make: @Sendable (inout MemberState) -> Void
 
         init(
-            _ check: Finding.Check, _ name: String, mendedBy command: String,
+            _ check: Finding.Check, _ name: String, remedy command: String,
             _ make: @escaping @Sendable (inout MemberState) -> Void
         ) {
             self.check = check
@@ -59,72 +60,72 @@ struct DiagnosisTests {
     }
 
     static let faults = [
-        Fault(.members, "down", mendedBy: "sudo systemctl start martlet") {
-            $0.answer = nil
+        Fault(.members, "down", remedy: "sudo systemctl start martlet") {
+            $0.response = nil
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "refused")]
             $0.closedPeerURLs = [ClosedPort(url: "http://10.0.0.2:2380", cause: "refused")]
         },
-        Fault(.members, "frozen", mendedBy: "sudo systemctl restart martlet") {
-            $0.answer = nil
+        Fault(.members, "frozen", remedy: "sudo systemctl restart martlet") {
+            $0.response = nil
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "no answer")]
         },
-        Fault(.members, "partitioned", mendedBy: "journalctl") {
-            $0.answer?.status.leader = 0
-            $0.answer?.readFailure = "it has no leader"
+        Fault(.members, "partitioned", remedy: "journalctl") {
+            $0.response?.status.leader = 0
+            $0.response?.readFailure = "it has no leader"
         },
-        Fault(.members, "does not vote yet", mendedBy: "--watch") {
-            $0.answer?.status.isLearner = true
+        Fault(.members, "does not vote yet", remedy: "--watch") {
+            $0.response?.status.isLearner = true
         },
-        Fault(.members, "waits to bootstrap", mendedBy: "journalctl") {
-            $0.answer = nil
+        Fault(.members, "waits to bootstrap", remedy: "journalctl") {
+            $0.response = nil
             $0.closedClientURLs = [ClosedPort(url: "", cause: "waiting", obstacle: .starting)]
         },
-        Fault(.members, "fails the handshake", mendedBy: "--cacert") {
-            $0.answer = nil
+        Fault(.members, "fails the handshake", remedy: "--cacert") {
+            $0.response = nil
             $0.closedClientURLs = [ClosedPort(url: "", cause: "closed", obstacle: .handshake)]
         },
-        Fault(.ports, "peer port closed", mendedBy: "kvctl member update 2 --peer-urls=") {
+        Fault(.ports, "peer port closed", remedy: "kvctl member update 2 --peer-urls=") {
             $0.closedPeerURLs = [ClosedPort(url: "http://10.0.0.2:2380", cause: "refused")]
-            $0.answer?.status.leader = 0
+            $0.response?.status.leader = 0
         },
-        Fault(.ports, "wrong advertised client URL", mendedBy: "/etc/martlet/martlet.yaml") {
+        Fault(.ports, "wrong advertised client URL", remedy: "/etc/martlet/martlet.yaml") {
             $0.closedClientURLs = [ClosedPort(url: "http://10.0.0.2:2379", cause: "refused")]
         },
-        Fault(.progress, "lags", mendedBy: "sudo systemctl restart martlet") {
-            $0.answer?.missingEntries = 7
+        Fault(.progress, "lags", remedy: "sudo systemctl restart martlet") {
+            $0.response?.missingEntries = 7
         },
-        Fault(.alarms, "alarm", mendedBy: "kvctl alarm disarm") {
-            $0.answer?.alarms = [.init()]
-            $0.answer?.alarms?[0].alarm = .nospace
+        Fault(.alarms, "alarm", remedy: "kvctl alarm disarm") {
+            $0.response?.alarms = [.init()]
+            $0.response?.alarms?[0].alarm = .nospace
         },
-        Fault(.space, "live keys fill the quota", mendedBy: "kvctl space") {
-            $0.answer?.status.raftAppliedIndex = 9
-            $0.answer?.status.dbSize = 9_000
+        Fault(.space, "live keys fill the quota", remedy: "kvctl space") {
+            $0.response?.status.raftAppliedIndex = 9
+            $0.response?.status.dbSize = 9_000
         },
-        Fault(.disks, "slow", mendedBy: "sudo iotop") {
-            $0.answer?.report.syncMicroseconds = 300_000
+        Fault(.disks, "slow", remedy: "sudo iotop") {
+            $0.response?.report.syncMicroseconds = 300_000
         },
-        Fault(.disks, "stalled", mendedBy: "sudo dmesg") {
-            $0.answer?.report.isDiskStalled = true
-            $0.answer?.report.syncMicroseconds = 300_000
+        Fault(.disks, "stalled", remedy: "sudo dmesg") {
+            $0.response?.report.isDiskStalled = true
+            $0.response?.report.syncMicroseconds = 300_000
         },
-        Fault(.disks, "full", mendedBy: "/var/lib/martlet") {
-            $0.answer?.report.freeDiskBytes = 1 << 20
+        Fault(.disks, "full", remedy: "/var/lib/martlet") {
+            $0.response?.report.freeDiskBytes = 1 << 20
         },
-        Fault(.clocks, "ahead", mendedBy: "sudo timedatectl set-ntp true") {
-            $0.answer?.clock?.leadMicroseconds += 3_000_000
+        Fault(.clocks, "ahead", remedy: "sudo timedatectl set-ntp true") {
+            $0.response?.clock?.offsetMicroseconds += 3_000_000
         },
-        Fault(.memory, "limit below the quota", mendedBy: "martlet.yaml") {
-            $0.answer?.report.memoryBudgetBytes = 9_999
+        Fault(.memory, "limit below the quota", remedy: "martlet.yaml") {
+            $0.response?.report.memoryBudgetBytes = 9_999
         },
-        Fault(.versions, "older", mendedBy: "martlet_0.2.0_") {
-            $0.answer?.report.version = "0.1.10"
+        Fault(.versions, "older", remedy: "martlet_0.2.0_") {
+            $0.response?.report.version = "0.1.10"
         },
-        Fault(.versions, "another API", mendedBy: "sudo apt install") {
-            $0.answer?.status.version = "3.5.0"
+        Fault(.versions, "another API", remedy: "sudo apt install") {
+            $0.response?.status.version = "3.5.0"
         },
-        Fault(.files, "crowded", mendedBy: "LimitNOFILE=4096") {
-            $0.answer?.report.openFiles = 890
+        Fault(.files, "crowded", remedy: "LimitNOFILE=4096") {
+            $0.response?.report.openFiles = 890
         },
     ]
 
@@ -161,16 +162,16 @@ struct DiagnosisTests {
     @Test("a lost quorum, a missing leader and an unreachable cluster fail the quorum check")
     func quorum() {
         var cluster = Self.healthy
-        for index in 1...2 { cluster.members[index].answer = nil }
-        cluster.members[0].answer?.status.leader = 0
-        cluster.members[0].answer?.readFailure = "it has no leader"
+        for index in 1...2 { cluster.members[index].response = nil }
+        cluster.members[0].response?.status.leader = 0
+        cluster.members[0].response?.readFailure = "it has no leader"
         #expect(wrong(cluster).map(\.check) == [.quorum, .members, .members])
         #expect(wrong(cluster)[0].text.contains("1 of 3 voters respond, but the quorum is 2"))
 
         cluster = Self.healthy
         for index in 0...2 {
-            cluster.members[index].answer?.status.leader = 0
-            cluster.members[index].answer?.readFailure = "it has no leader"
+            cluster.members[index].response?.status.leader = 0
+            cluster.members[index].response?.readFailure = "it has no leader"
         }
         #expect(wrong(cluster).map(\.check) == [.quorum])
 
@@ -182,7 +183,7 @@ struct DiagnosisTests {
     @Test("a partitioned member does not count toward fault tolerance")
     func spare() {
         var cluster = Self.healthy
-        cluster.members[2].answer?.readFailure = "it has no leader"
+        cluster.members[2].response?.readFailure = "it has no leader"
         #expect(Diagnosis(cluster: cluster).findings[0].text.contains("tolerates no more failures"))
     }
 
@@ -192,7 +193,7 @@ struct DiagnosisTests {
         return ObservedCluster(
             id: id, members: members.map(\.member),
             responders: try positions.map {
-                var answer = try #require(members[$0].answer)
+                var answer = try #require(members[$0].response)
                 answer.status.header.revision = revision
                 return (try Endpoint(members[$0].member.clientUrls[0]), answer)
             })
@@ -232,9 +233,9 @@ struct DiagnosisTests {
     func silent() {
         var cluster = Self.healthy
         for index in cluster.members.indices {
-            cluster.members[index].answer?.report = Etcd.StatusResponse().report
-            cluster.members[index].answer?.clock = nil
-            cluster.members[index].answer?.alarms = nil
+            cluster.members[index].response?.report = Etcd.StatusResponse().report
+            cluster.members[index].response?.clock = nil
+            cluster.members[index].response?.alarms = nil
         }
         let findings = Diagnosis(cluster: cluster).findings
         #expect(wrong(cluster).isEmpty)
@@ -245,24 +246,25 @@ struct DiagnosisTests {
 
     @Test("network latency is not mistaken for clock skew")
     func clocks() {
-        let far = ClockReading(told: 14_000_000, asked: 10_000_000, took: .seconds(4))
-        #expect(far.leadMicroseconds == 2_000_000 && far.errorMicroseconds == 2_000_000)
+        let far = ClockReading(
+            memberTime: 14_000_000, requestTime: 10_000_000, latency: .seconds(4))
+        #expect(far.offsetMicroseconds == 2_000_000 && far.errorMicroseconds == 2_000_000)
         var cluster = Self.healthy
-        cluster.members[1].answer?.clock = far
+        cluster.members[1].response?.clock = far
         #expect(wrong(cluster).isEmpty)
         // With two members that disagree, the local clock decides.
         cluster = Self.healthy
         cluster.members.removeLast()
-        cluster.members[0].answer?.clock?.leadMicroseconds = -5_000_000
+        cluster.members[0].response?.clock?.offsetMicroseconds = -5_000_000
         #expect(wrong(cluster).map(\.member) == ["n1"])
     }
 
     @Test("the remedy for a slow leader is a transfer to a member with a healthy disk")
     func slowLeader() {
         var cluster = Self.healthy
-        cluster.members[0].answer?.report.syncMicroseconds = 2_000_000
+        cluster.members[0].response?.report.syncMicroseconds = 2_000_000
         #expect(wrong(cluster)[0].remedies[0].command == "kvctl move-leader 2")
-        cluster.members[1].answer?.report.isDiskStalled = true
+        cluster.members[1].response?.report.isDiskStalled = true
         #expect(wrong(cluster)[0].remedies[0].command == "kvctl move-leader 3")
     }
 
@@ -271,9 +273,9 @@ struct DiagnosisTests {
     )
     func stalledDisk() {
         var cluster = Self.healthy
-        cluster.members[1].answer?.report.isDiskStalled = true
-        cluster.members[1].answer?.readFailure = "deadline exceeded"
-        cluster.members[1].answer?.missingEntries = 4
+        cluster.members[1].response?.report.isDiskStalled = true
+        cluster.members[1].response?.readFailure = "deadline exceeded"
+        cluster.members[1].response?.missingEntries = 4
         #expect(wrong(cluster).map(\.check) == [.progress, .disks])
         #expect(wrong(cluster).map(\.remedies.count) == [0, 2])
         cluster.members.removeLast()
@@ -283,8 +285,8 @@ struct DiagnosisTests {
     @Test("the memory check names the client memory budget of a member that has one")
     func clientMemory() {
         var cluster: ClusterState = Self.healthy
-        for index in 0...1 { cluster.members[index].answer?.report.memoryBudgetBytes = 9_999 }
-        cluster.members[0].answer?.report.clientMemoryLimitBytes = 64_000_000
+        for index in 0...1 { cluster.members[index].response?.report.memoryBudgetBytes = 9_999 }
+        cluster.members[0].response?.report.clientMemoryLimitBytes = 64_000_000
         let found: [Finding] = wrong(cluster)
         #expect(found[0].text.contains("beside the client memory budget of 64 MB, but"))
         #expect(found[0].remedies[0].condition.contains("lower client-memory-bytes"))

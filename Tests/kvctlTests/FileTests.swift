@@ -50,27 +50,28 @@ struct FileTests {
     @Test("a file appears only when it is complete")
     func wholeFiles() throws {
         let manager = FileManager.default
-        let folder = manager.temporaryDirectory.appendingPathComponent("whole-\(UUID().uuidString)")
-        try manager.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { try? manager.removeItem(at: folder) }
-        let path = folder.appendingPathComponent("state").path
+        let directory = manager.temporaryDirectory.appendingPathComponent(
+            "whole-\(UUID().uuidString)")
+        try manager.createDirectory(at: directory, withIntermediateDirectories: true)
+        defer { try? manager.removeItem(at: directory) }
+        let path = directory.appendingPathComponent("state").path
         for content in ["first", "second"] {
-            let before = try manager.contentsOfDirectory(atPath: folder.path)
+            let before = try manager.contentsOfDirectory(atPath: directory.path)
             let file = try AtomicFile(path)
             try file.write(bytes(content))
             // A kill at this point would leave no new file.
-            #expect(try manager.contentsOfDirectory(atPath: folder.path) == before)
+            #expect(try manager.contentsOfDirectory(atPath: directory.path) == before)
             try file.commit(isSynced: true)
-            #expect(try manager.contentsOfDirectory(atPath: folder.path) == ["state"])
+            #expect(try manager.contentsOfDirectory(atPath: directory.path) == ["state"])
             #expect(try FileIO.read(path) == bytes(content))
         }
     }
 }
 
 @Suite("Keys as files")
-struct FolderPathTests {
+struct KeyPathMappingTests {
     private func path(_ key: String) -> String {
-        FolderPath.path(ofKey: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
+        KeyPathMapping.path(ofKey: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
             .joined(separator: "/")
     }
 
@@ -85,7 +86,7 @@ struct FolderPathTests {
         ])
     func names(key: String, expected: String) {
         #expect(path(key) == expected)
-        #expect(FolderPath.meaning(ofPath: Array(expected.utf8)) == .key(Array(key.utf8)))
+        #expect(KeyPathMapping.meaning(ofPath: Array(expected.utf8)) == .key(Array(key.utf8)))
     }
 
     @Test("every key round-trips through a path whose components are valid file names")
@@ -99,19 +100,19 @@ struct FolderPathTests {
                 let times = Int.random(in: 0..<20, using: &generator) == 0 ? 254 : 1
                 for _ in 0..<times { key += piece.utf8 }
             }
-            let names = FolderPath.path(ofKey: key)
+            let names = KeyPathMapping.path(ofKey: key)
             #expect(names.allSatisfy { (1...255).contains($0.count) && !$0.contains(0) })
             #expect(!names.contains { $0 == [0x2e] || $0 == [0x2e, 0x2e] })
             #expect(!names.contains { $0.contains(0x2f) })
             let joined = Array(names.joined(separator: [0x2f]))
-            #expect(FolderPath.meaning(ofPath: joined) == .key(key))
+            #expect(KeyPathMapping.meaning(ofPath: joined) == .key(key))
         }
     }
 
     @Test("the value of a key with children is stored in its directory's %value file")
     func ownValue() {
-        #expect(FolderPath.meaning(ofPath: Array("db/%value".utf8)) == .key(Array("db".utf8)))
-        #expect(FolderPath.meaning(ofPath: Array("%value".utf8)) == .folder)
+        #expect(KeyPathMapping.meaning(ofPath: Array("db/%value".utf8)) == .key(Array("db".utf8)))
+        #expect(KeyPathMapping.meaning(ofPath: Array("%value".utf8)) == .directory)
     }
 
     @Test(
@@ -122,14 +123,14 @@ struct FolderPathTests {
         ])
     func prefix(text: String, key: String) {
         #expect(
-            FolderPrefix(Array(text.utf8)).key(ofPath: Array("a".utf8)) == Array(key.utf8))
+            DirectoryPrefix(Array(text.utf8)).key(ofPath: Array("a".utf8)) == Array(key.utf8))
     }
 
     @Test("the root's %value file maps to the prefix's own key, unless that would be empty")
     func folderKey() {
         let own = Array("%value".utf8)
-        #expect(FolderPrefix(Array("config".utf8)).key(ofPath: own) == Array("config".utf8))
-        #expect(FolderPrefix([]).key(ofPath: own) == nil)
-        #expect(FolderPrefix([]).key(ofPath: Array("%".utf8)) == nil)
+        #expect(DirectoryPrefix(Array("config".utf8)).key(ofPath: own) == Array("config".utf8))
+        #expect(DirectoryPrefix([]).key(ofPath: own) == nil)
+        #expect(DirectoryPrefix([]).key(ofPath: Array("%".utf8)) == nil)
     }
 }

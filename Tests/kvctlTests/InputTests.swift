@@ -64,13 +64,14 @@ struct InputTests {
     @Test("endpoints come from the flag, then the environment, then the local default")
     func endpoints() throws {
         let flags = try ConnectionOptions.parse(["--endpoints", "a:1,b:2"])
-        #expect(try flags.endpointList(UsualSettings { _ in "c:3" }).map(\.host) == ["a", "b"])
+        #expect(
+            try flags.endpointList(EnvironmentDefaults { _ in "c:3" }).map(\.host) == ["a", "b"])
         let none = try ConnectionOptions.parse([])
         #expect(
-            try none.endpointList(UsualSettings { $0 == "ETCDCTL_ENDPOINTS" ? "c:3" : nil })
+            try none.endpointList(EnvironmentDefaults { $0 == "ETCDCTL_ENDPOINTS" ? "c:3" : nil })
                 .map(\.host) == ["c"])
-        #expect(try none.endpointList(UsualSettings { _ in "m:1" }).map(\.host) == ["m"])
-        #expect(try none.endpointList(UsualSettings { _ in nil }).map(\.port) == [2_379])
+        #expect(try none.endpointList(EnvironmentDefaults { _ in "m:1" }).map(\.host) == ["m"])
+        #expect(try none.endpointList(EnvironmentDefaults { _ in nil }).map(\.port) == [2_379])
     }
 
     @Test("each TLS setting comes from its flag, or else from its variable")
@@ -81,18 +82,21 @@ struct InputTests {
         ]
         let flags = try ConnectionOptions.parse(["--cacert", "x"])
         #expect(
-            try flags.tls(UsualSettings { variables[$0] })
+            try flags.tls(EnvironmentDefaults { variables[$0] })
                 == KVClientTLS(
-                    authorityFile: "x", certificateFile: "c", keyFile: "d", skipsVerification: true)
+                    caFile: "x", certificateFile: "c", keyFile: "d", skipsVerification: true)
         )
-        #expect(try ConnectionOptions.parse([]).tls(UsualSettings { _ in nil }) == KVClientTLS())
+        #expect(
+            try ConnectionOptions.parse([]).tls(EnvironmentDefaults { _ in nil }) == KVClientTLS())
         for text in ["--cert=a", "--key=a"] {
             let options = try ConnectionOptions.parse([text])
-            #expect(throws: KVClientError.self) { try options.tls(UsualSettings { _ in nil }) }
+            #expect(throws: KVClientError.self) {
+                try options.tls(EnvironmentDefaults { _ in nil })
+            }
         }
         #expect(throws: KVClientError.self) {
             try ConnectionOptions.parse([]).tls(
-                UsualSettings { $0.hasSuffix("VERIFY") ? "maybe" : nil })
+                EnvironmentDefaults { $0.hasSuffix("VERIFY") ? "maybe" : nil })
         }
         #expect(
             ArgumentRewriting.rewrite([

@@ -9,7 +9,7 @@ import Testing
         _ arguments: [String], _ variables: [String: String] = [:]
     ) throws -> KVClientUser? {
         try LoginOptions.parse(arguments).identity(
-            UsualSettings { variables[$0] },
+            EnvironmentDefaults { variables[$0] },
             ask: { _ throws(CommandFailure) in throw .usage("there is no terminal") })
     }
 

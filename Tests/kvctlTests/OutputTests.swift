@@ -145,12 +145,12 @@ struct OutputTests {
 
     @Test("a listing names each subdirectory once, and skips past its keys")
     func lister() {
-        var lister = FolderLister(prefix: Array("p/".utf8))
+        var lister = DirectoryLister(prefix: Array("p/".utf8))
         let keys = ["p/a", "p/d/1", "p/d/2", "p/e/"].map { Array($0.utf8) }
         #expect(
             keys.compactMap { lister.take($0) }.map(text) == ["p/a", "p/d/", "p/e/"])
         #expect(text(lister.next(after: keys[3])) == "p/e0")
-        var flat = FolderLister(prefix: [])
+        var flat = DirectoryLister(prefix: [])
         _ = flat.take([0x61])
         #expect(flat.next(after: [0x61]) == [0x61, 0])
     }

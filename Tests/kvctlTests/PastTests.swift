@@ -15,8 +15,8 @@ private func pair(
 
 private func change(
     _ pair: Etcd.KeyValue, after previous: Int64, before: Etcd.KeyValue? = nil
-) -> Etcd.KeptChange {
-    var change = Etcd.KeptChange()
+) -> Etcd.ChangeRecord {
+    var change = Etcd.ChangeRecord()
     (change.kv, change.previousRevision) = (pair, previous)
     if let before { change.prevKv = before }
     return change
@@ -29,7 +29,7 @@ struct PastValueTests {
     private let program = pair("program", 20, created: 10, version: 2)
     private let first = pair("first", 30, created: 10, version: 3)
     private let second = pair("second", 50, created: 10, version: 5)
-    private var changes: [Etcd.KeptChange] {
+    private var changes: [Etcd.ChangeRecord] {
         [
             change(pair("anew", 70, created: 70, version: 1), after: 60),
             change(pair("", 60, created: 0, version: 0), after: 50),

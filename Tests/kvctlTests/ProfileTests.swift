@@ -14,8 +14,8 @@ import Testing
 
     private func settings(
         _ text: String, _ variables: [String: String] = [:]
-    ) throws -> UsualSettings {
-        UsualSettings(environment: { variables[$0] }, profile: try profile(text))
+    ) throws -> EnvironmentDefaults {
+        EnvironmentDefaults(environment: { variables[$0] }, profile: try profile(text))
     }
 
     @Test("a profile accepts YAML-style, shell-style and flag-style lines")
@@ -80,13 +80,13 @@ import Testing
 
     @Test("a profile is found by name, and one with a password must be private")
     func files() throws {
-        let folder = FileManager.default.temporaryDirectory
+        let directory = FileManager.default.temporaryDirectory
             .appendingPathComponent("profiles-\(UUID().uuidString)")
-        let martlet = folder.path + "/martlet"
+        let martlet = directory.path + "/martlet"
         try FileManager.default.createDirectory(
             atPath: martlet, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(at: folder) }
-        let variables = ["XDG_CONFIG_HOME": folder.path]
+        defer { try? FileManager.default.removeItem(at: directory) }
+        let variables = ["XDG_CONFIG_HOME": directory.path]
         func load(_ name: String?) throws(KVClientError) -> Profile? {
             try Profile.load(name) { variables[$0] }
         }

@@ -89,7 +89,7 @@ struct WatchCommandTests {
     func distrust() {
         var tracker = KeyTracker()
         _ = tracker.replace(with: [event("a", 2).kv, event("b", 3).kv], revision: 3)
-        tracker.distrust()
+        tracker.invalidate()
         let batch = tracker.replace(with: [event("a", 2, value: "new").kv], revision: 2)
         #expect(batch.events == [event("a", 2, value: "new"), deletion("b", 2)])
     }
@@ -115,8 +115,8 @@ struct WatchCommandTests {
                 try ChildProcess.start(["sleep", "60"])
             }
             let child = try #require(try await current.start(start))
-            await current.take(signal)
-            await current.take(
+            await current.forward(signal)
+            await current.forward(
                 .init(
                     number: SIGTERM, isFromTerminal: false, nanoseconds: CaughtSignals.now()))
             return await child.wait()

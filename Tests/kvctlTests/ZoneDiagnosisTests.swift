@@ -11,8 +11,9 @@ struct ZoneDiagnosisTests {
     private func cluster(_ zones: [String?], far: Int) -> ClusterState {
         var cluster = DiagnosisTests.healthy
         for own in 0..<3 {
-            cluster.members[own].answer?.report.zone = zones[own]
-            cluster.members[own].answer?.report.peers = (0..<3).filter { $0 != own }.map { other in
+            cluster.members[own].response?.report.zone = zones[own]
+            cluster.members[own].response?.report.peers = (0..<3).filter { $0 != own }.map {
+                other in
                 var peer = MemberDetails.Peer(id: UInt64(other + 1))
                 peer.zone = zones[other] ?? ""
                 peer.roundTripMicroseconds = own == far || other == far ? 50_000 : 2_000
@@ -39,7 +40,7 @@ struct ZoneDiagnosisTests {
     @Test("a zone that holds the quorum is found, also while one of its members is down")
     func essentialZone() {
         var cluster = cluster(["a", "a", "far"], far: 2)
-        cluster.members[1].answer = nil
+        cluster.members[1].response = nil
         #expect(
             findings(cluster, .wrong).map(\.text)
                 == ["losing zone a loses the quorum: it has 2 of 3 voters, and 2 are needed"])

@@ -21,7 +21,7 @@ import NIOCore
 /// The agent of one node.
 package actor Agent {
     /// How often the one-shot modes poll for completion.
-    private static let onceGlance = Duration.milliseconds(20)
+    private static let pollInterval = Duration.milliseconds(20)
 
     private let client: KVClient
     private let settings: AgentSettings
@@ -30,7 +30,7 @@ package actor Agent {
     private let registrar: Registrar
     private let monitor: HealthMonitor
     private let templates: TemplateEngine
-    private let ports: PortKeeper
+    private let proxies: ProxyManager
     private let sources: DefinitionSources
     private let dns: DNSResolver
     nonisolated let instances: InstanceFollower
@@ -50,22 +50,23 @@ package actor Agent {
         self.log = log
         let machine = settings.machine
         let registrar = Registrar(
-            client, settings.instances, memory: LeaseMemory(path: settings.stateFolder + "/lease"),
+            client, settings.instances,
+            leaseFile: LeaseStateFile(path: settings.stateDirectory + "/lease"),
             ttlSeconds: settings.ttlSeconds, log: log)
         clients = ClientBudget(descriptors, log: log)
         let monitor = HealthMonitor(
             machine, CheckRunner(on: eventLoops), clients: clients, log: log
         ) {
-            await registrar.publish($0, areAll: $1)
+            await registrar.publish($0, isComplete: $1)
         }
         let templates = TemplateEngine(
-            client, on: machine, labels: settings.labels, stateFolder: settings.stateFolder,
+            client, on: machine, labels: settings.labels, stateDirectory: settings.stateDirectory,
             log: log)
-        let ports = PortKeeper(machine, clients, on: eventLoops, log: log)
+        let ports = ProxyManager(machine, clients, on: eventLoops, log: log)
         self.registrar = registrar
         self.monitor = monitor
         self.templates = templates
-        self.ports = ports
+        self.proxies = ports
         dns = DNSResolver(client, settings, log: log)
         let services = LocalServices(monitor, settings, log: log)
         sources = DefinitionSources(
@@ -81,12 +82,12 @@ package actor Agent {
 
     /// Runs until the task is cancelled.
     package func run() async throws {
-        try makeStateFolder()
+        try createStateDirectory()
         await withTaskGroup { group in
-            group.addTask { await self.registrar.run { await self.monitor.recall($0) } }
+            group.addTask { await self.registrar.run { await self.monitor.restore($0) } }
             group.addTask { await self.sources.serviceFiles.run() }
             group.addTask { await self.sources.templateFiles.run() }
-            group.addTask { await self.sources.portFiles.run() }
+            group.addTask { await self.sources.proxyFiles.run() }
             group.addTask { await self.templates.run() }
             group.addTask { await self.followInstances() }
             group.addTask { await self.serveHTTP() }
@@ -95,11 +96,11 @@ package actor Agent {
             group.addTask { await self.consul?.run() }
         }
         await monitor.stop()
-        await ports.replace([])
-        guard settings.leavesAtEnd else { return }
+        await proxies.replace([])
+        guard settings.deregistersOnShutdown else { return }
         // This task is already cancelled, so the requests need a new one.
         let registrar = registrar
-        try await Task { try await registrar.leave() }.value
+        try await Task { try await registrar.deregisterAll() }.value
     }
 
     // MARK: - One-shot rendering
@@ -109,7 +110,7 @@ package actor Agent {
     package func writeFiles(
         until deadline: ContinuousClock.Instant
     ) async throws -> [TemplateEngine.Status] {
-        try makeStateFolder()
+        try createStateDirectory()
         return await withTaskGroup(of: Void.self) { group in
             group.addTask { await self.sources.templateFiles.run() }
             group.addTask { await self.templates.run() }
@@ -118,22 +119,22 @@ package actor Agent {
             while true {
                 let files = await templates.status
                 let isComplete = await sources.templateFiles.all?.count == files.count
-                if isComplete && files.allSatisfy(\.isInStep) || .now >= deadline { return files }
-                try? await Task.sleep(for: Self.onceGlance)
+                if isComplete && files.allSatisfy(\.isUpToDate) || .now >= deadline { return files }
+                try? await Task.sleep(for: Self.pollInterval)
             }
         }
     }
 
     /// Renders all templates without writing files or running commands.
-    package func tryFiles(
+    package func renderFiles(
         until deadline: ContinuousClock.Instant
     ) async -> [(definition: TemplateDefinition, outcome: Result<[UInt8], any Error>)] {
         let reading = Task { await self.sources.templateFiles.run() }
         defer { reading.cancel() }
         while await sources.templateFiles.all == nil, .now < deadline {
-            try? await Task.sleep(for: Self.onceGlance)
+            try? await Task.sleep(for: Self.pollInterval)
         }
-        let trial = TemplateTrial(client, settings.instances, on: settings.machine)
+        let trial = OneShotRenderer(client, settings.instances, on: settings.machine)
         var outcomes: [(TemplateDefinition, Result<[UInt8], any Error>)] = []
         for definition in await sources.templateFiles.all ?? [] {
             do {
@@ -147,34 +148,36 @@ package actor Agent {
     }
 
     /// The errors in template definitions.
-    package var templateFaults: [FileFault] { get async { await sources.templateFiles.faults } }
+    package var templateErrors: [DefinitionError] {
+        get async { await sources.templateFiles.errors }
+    }
 
-    private func makeStateFolder() throws {
+    private func createStateDirectory() throws {
         try FileManager.default.createDirectory(
-            atPath: settings.stateFolder, withIntermediateDirectories: true)
+            atPath: settings.stateDirectory, withIntermediateDirectories: true)
     }
 
     // MARK: - Service discovery
 
     private func followInstances() async {
         await instances.run {
-            await self.registrar.heard($0)
+            await self.registrar.handleEvents($0)
         } observer: {
-            await self.heard($0, changed: $1)
+            await self.instancesChanged($0, changed: $1)
         }
     }
 
-    private func heard(_ known: KnownInstances, changed: Set<String>) async {
+    private func instancesChanged(_ known: KnownInstances, changed: Set<String>) async {
         await consul?.catalog.update(known, changed: changed)
         switch known.source {
         case .nothing: break
         // Templates are not updated: the rendered files may be newer than the cache.
-        case .cache: await ports.heard(known.directory)
+        case .cache: await proxies.instancesChanged(known.directory)
         case .store:
             guard !hasStoredInstances || !changed.isEmpty else { return }
             hasStoredInstances = true
-            await templates.heard(known.directory, changed: changed)
-            await ports.heard(known.directory)
+            await templates.instancesChanged(known.directory, changed: changed)
+            await proxies.instancesChanged(known.directory)
         }
     }
 
@@ -193,7 +196,7 @@ package actor Agent {
             let server = try await DNSServer.open(
                 host: host, port: port, self.clients, on: self.eventLoops
             ) {
-                await self.dns.answer($0, self.instances.known)
+                await self.dns.resolve($0, self.instances.known)
             }
             await server.run()
         }
@@ -217,7 +220,9 @@ package actor Agent {
     }
 
     /// Records the result that a service reports for its TTL check.
-    package func report(_ result: CheckResult, check id: String) async -> HealthMonitor.Reported {
+    package func report(_ result: CheckResult, check id: String) async
+        -> HealthMonitor.ReportOutcome
+    {
         let reported = await monitor.report(result, check: id)
         if reported == .accepted { await consul?.awaitVisibility() }
         return reported
@@ -226,13 +231,13 @@ package actor Agent {
     /// A snapshot of the agent's state.
     package func status() async -> AgentStatus {
         let faults =
-            await sources.serviceFiles.faults + sources.templateFiles.faults
-            + sources.portFiles.faults + instances.faults + registrar.faults
+            await sources.serviceFiles.errors + sources.templateFiles.errors
+            + sources.proxyFiles.errors + instances.errors + registrar.errors
         return AgentStatus(
             machine: settings.machine, registration: await registrar.condition,
             registered: await registrar.registered, services: await monitor.state,
-            templates: await templates.status, ports: await ports.status,
+            templates: await templates.status, proxies: await proxies.status,
             interruption: await instances.known.interruption,
-            faults: faults)
+            errors: faults)
     }
 }

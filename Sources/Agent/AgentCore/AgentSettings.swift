@@ -12,22 +12,22 @@ package struct AgentSettings: Sendable {
     /// The key layout of service instances in the store.
     package var instances = InstanceKeys()
     /// The directories of service definitions.
-    package var serviceFolders: [String] = []
+    package var serviceDirectories: [String] = []
     /// The directories of template definitions.
-    package var templateFolders: [String] = []
+    package var templateDirectories: [String] = []
     /// The directories of TCP proxy definitions.
-    package var portFolders: [String] = []
+    package var proxyDirectories: [String] = []
     /// The key prefix of definitions in the store, which has `services/`, `templates/` and `ports/`
     /// under it; nil disables them.
     package var storedPrefix: String?
     /// Whether definitions in the store may run programs and write files on this node.
     package var trustsStore = false
     /// The directory of the agent's state files.
-    package var stateFolder: String
+    package var stateDirectory: String
     /// The TTL of the lease that keeps this node's instances registered.
     package var ttlSeconds: Int64 = 15
     /// Whether the agent deregisters all instances on shutdown.
-    package var leavesAtEnd = false
+    package var deregistersOnShutdown = false
     /// The HTTP listen address; nil disables HTTP.
     package var http: Address?
     /// Access control for the Consul API on the HTTP address; nil disables the API.
@@ -40,8 +40,8 @@ package struct AgentSettings: Sendable {
     package var zone = DNSZone()
 
     /// Creates the default settings for a node.
-    package init(machine: ServiceDefinition.Machine, stateFolder: String) {
+    package init(machine: ServiceDefinition.Machine, stateDirectory: String) {
         self.machine = machine
-        self.stateFolder = stateFolder
+        self.stateDirectory = stateDirectory
     }
 }

@@ -10,7 +10,7 @@ extension AgentStatus {
             for (labels, value) in values { text += "martlet_agent_\(name)\(labels) \(value)\n" }
         }
         let label = PrometheusText.label
-        add("store_up", "Whether the store is reachable.", [("", trouble == nil ? 1 : 0)])
+        add("store_up", "Whether the store is reachable.", [("", storeError == nil ? 1 : 0)])
         add(
             "check_passing", "Whether a health check of a service on this node is passing.",
             services.flatMap { place, health in
@@ -26,17 +26,17 @@ extension AgentStatus {
             })
         add(
             "file_in_step", "Whether a rendered file is up to date and has been reloaded.",
-            templates.map { ("{\(label("file", $0.path))}", $0.isInStep ? 1 : 0) })
-        let names = ports.map {
+            templates.map { ("{\(label("file", $0.path))}", $0.isUpToDate ? 1 : 0) })
+        let names = proxies.map {
             "{\(label("port", "\($0.definition.port)")),\(label("service", $0.definition.service))}"
         }
         add(
             "port_connections", "Open connections through a TCP proxy.",
-            zip(names, ports).map { ($0, $1.connections) })
+            zip(names, proxies).map { ($0, $1.connections) })
         add(
             "port_instances", "Instances that a TCP proxy balances across.",
-            zip(names, ports).map { ($0, $1.instances) })
-        add("mistakes", "Errors in definitions and instance records.", [("", faults.count)])
+            zip(names, proxies).map { ($0, $1.instances) })
+        add("mistakes", "Errors in definitions and instance records.", [("", errors.count)])
         return text
     }
 }

@@ -9,7 +9,7 @@ extension AgentStatus {
         if let zone = machine.zone?.zone {
             lines.append("zone       \(zone)" + (machine.prefersZone ? ", preferred" : ""))
         }
-        lines.append("store      " + (trouble.map { "not reachable: \($0)" } ?? "reachable"))
+        lines.append("store      " + (storeError.map { "not reachable: \($0)" } ?? "reachable"))
         for (place, health) in services {
             let instance = health.instance(on: machine, at: now)
             let state = instance.map { "\($0.status.rawValue), \($0.address)" } ?? "removed"
@@ -28,13 +28,13 @@ extension AgentStatus {
         for file in templates {
             lines.append("file       \(file.path): \(Self.line(file.text))")
         }
-        for port in ports {
+        for port in proxies {
             let load = "\(port.connections) connections, \(port.instances) instances"
             lines.append(
                 "proxy      \(port.definition.port) to \(port.definition.service): "
-                    + (port.trouble.map(Self.line) ?? load))
+                    + (port.error.map(Self.line) ?? load))
         }
-        for fault in faults { lines.append("error      \(Self.line("\(fault)"))") }
+        for fault in errors { lines.append("error      \(Self.line("\(fault)"))") }
         return lines.map { TerminalText.escaped($0.utf8) + "\n" }.joined()
     }
 

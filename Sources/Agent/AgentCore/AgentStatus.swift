@@ -7,14 +7,14 @@ package struct AgentStatus: Sendable {
     var machine: ServiceDefinition.Machine
     var registration: Registrar.Condition
     var registered: [ServiceInstance]
-    var services: [(place: ServiceDefinition.Place, health: ServiceHealth)]
+    var services: [(place: ServiceDefinition.QualifiedID, health: ServiceHealth)]
     var templates: [TemplateEngine.Status]
-    var ports: [PortKeeper.Status]
+    var proxies: [ProxyManager.Status]
     var interruption: KVClientError?
-    var faults: [FileFault]
+    var errors: [DefinitionError]
 
     /// Why the agent cannot register or watch instances; nil if it can.
-    package var trouble: String? {
+    package var storeError: String? {
         if case .waiting(let cause) = registration { return cause }
         return interruption.map { "\($0)" }
     }
@@ -24,14 +24,14 @@ package struct AgentStatus: Sendable {
         let now = ContinuousClock.now
         return .object([
             ("node", .string(machine.node)), ("address", .string(machine.address)),
-            ("store", .string(trouble ?? "reachable")),
+            ("store", .string(storeError ?? "reachable")),
             ("services", .array(services.map { json($0.place, $0.health, now) })),
             (
                 "templates",
                 .array(
                     templates.map { file in
                         .object([
-                            ("file", .string(file.path)), ("inStep", .bool(file.isInStep)),
+                            ("file", .string(file.path)), ("inStep", .bool(file.isUpToDate)),
                             ("state", .string(file.text)),
                         ])
                     })
@@ -39,24 +39,25 @@ package struct AgentStatus: Sendable {
             (
                 "ports",
                 .array(
-                    ports.map { port in
+                    proxies.map { port in
                         .object([
                             ("port", .integer(Int64(port.definition.port))),
                             ("service", .string(port.definition.service)),
                             ("connections", .integer(Int64(port.connections))),
                             ("instances", .integer(Int64(port.instances))),
-                            ("trouble", .string(port.trouble ?? "")),
+                            ("trouble", .string(port.error ?? "")),
                         ])
                     })
             ),
-            ("faults", .array(faults.map { .string("\($0)") })),
+            ("faults", .array(errors.map { .string("\($0)") })),
             ("zone", .string(machine.zone?.zone ?? "")),
             ("prefersZone", .bool(machine.prefersZone)),
         ])
     }
 
     private func json(
-        _ place: ServiceDefinition.Place, _ health: ServiceHealth, _ now: ContinuousClock.Instant
+        _ place: ServiceDefinition.QualifiedID, _ health: ServiceHealth,
+        _ now: ContinuousClock.Instant
     ) -> JSON {
         let instance = health.instance(on: machine, at: now)
         let isRegistered = registered.contains { $0 == instance }

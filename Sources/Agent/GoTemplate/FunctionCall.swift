@@ -42,7 +42,7 @@ private struct CallCollector {
     mutating func visit(_ statements: [Statement]) {
         for statement in statements {
             switch statement {
-            case .text, .leaveRange, .nextTurn: break
+            case .text, .breakLoop, .continueLoop: break
             case .action(let action): visit(action.pipeline)
             case .branch(_, let arms, let otherwise):
                 for arm in arms { visit(arm) }
@@ -68,8 +68,8 @@ private struct CallCollector {
                 arguments.append(
                     last.arguments.count == 1 ? Self.constant(last.arguments[0]) : nil)
             }
-            for (place, argument) in command.arguments.enumerated() {
-                visit(argument, with: place == 0 ? arguments : [])
+            for (offset, argument) in command.arguments.enumerated() {
+                visit(argument, with: offset == 0 ? arguments : [])
             }
         }
     }

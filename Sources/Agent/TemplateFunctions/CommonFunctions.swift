@@ -5,8 +5,8 @@ import JSONCoding
 enum CommonFunctions {
     static var functions: FunctionTable {
         [
-            "toLower": Function(.text) { .text(Texts.lower($0.text(0))) },
-            "toUpper": Function(.text) { .text(Texts.upper($0.text(0))) },
+            "toLower": Function(.text) { .text(Strings.lower($0.text(0))) },
+            "toUpper": Function(.text) { .text(Strings.upper($0.text(0))) },
             "base64Encode": Function(.text) { .string(Base64.encode($0.text(0))) },
             "base64Decode": Function(.text) { .text(try Encodings.decode($0.text(0))) },
             "regexMatch": Function(.text, .text) { call in

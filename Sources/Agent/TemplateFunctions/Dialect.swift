@@ -10,14 +10,14 @@ extension ConfigurationTemplate.Dialect {
                 StoreFunctions(data: data).table, StoredPairs.functions,
                 ServiceFunctions(data: data).table, GroupingFunctions.functions,
                 SystemFunctions(session: session).table, InterfaceFunctions(data: data).table,
-                TextFunctions.functions, ValueFunctions.functions, CollectionFunctions.functions,
+                StringFunctions.functions, ValueFunctions.functions, CollectionFunctions.functions,
                 SprigFunctions(data: data).table.withPrefix(SprigFunctions.prefix),
                 CommonFunctions.functions, QuotingFunctions.functions,
             ])
         case .confd:
             return FunctionTable(joining: [
                 KeyFunctions(data: data).table, ConfdSystemFunctions(data: data).table,
-                ConfdTextFunctions.functions, ConfdExtraFunctions.functions(data),
+                ConfdStringFunctions.functions, ConfdExtraFunctions.functions(data),
                 CommonFunctions.functions, QuotingFunctions.functions,
             ])
         }
@@ -30,7 +30,9 @@ extension ConfigurationTemplate.Dialect {
         /// alternative.
         let refusals: [String: String]
 
-        fileprivate init(_ dialect: ConfigurationTemplate.Dialect, refusing groups: [Refusal]) {
+        fileprivate init(
+            _ dialect: ConfigurationTemplate.Dialect, refusing groups: [UnsupportedFunctions]
+        ) {
             names = Set(dialect.functions(Session(UnknownData())).keys)
             var refusals: [String: String] = [:]
             for group in groups {
@@ -43,8 +45,8 @@ extension ConfigurationTemplate.Dialect {
     }
 
     private static let consulTemplateVocabulary = Vocabulary(
-        .consulTemplate, refusing: Refusal.consulTemplate)
-    private static let confdVocabulary = Vocabulary(.confd, refusing: Refusal.confd)
+        .consulTemplate, refusing: UnsupportedFunctions.consulTemplate)
+    private static let confdVocabulary = Vocabulary(.confd, refusing: UnsupportedFunctions.confd)
 
     /// The dialect's function names. They are computed once, because they do not depend on the
     /// data.

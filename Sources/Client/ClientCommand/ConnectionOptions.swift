@@ -16,17 +16,17 @@ package struct ConnectionOptions: ParsableArguments {
     package var endpoints: [String] = []
 
     @Option(help: "Connection timeout.")
-    package var dialTimeout = DurationText(.seconds(2))
+    package var dialTimeout = DurationArgument(.seconds(2))
 
     @Option(help: "Request timeout.")
-    package var commandTimeout = DurationText(.seconds(5))
+    package var commandTimeout = DurationArgument(.seconds(5))
 
     @Option(
         name: .customLong("cacert"),
         help: ArgumentHelp(
             "CA bundle for verifying https:// servers.",
             valueName: "file"))
-    package var authorityFile: String?
+    package var caFile: String?
 
     @Option(
         name: .customLong("cert"),
@@ -76,31 +76,31 @@ package struct ConnectionOptions: ParsableArguments {
 
     // MARK: - Flags and their defaults
 
-    package func usualSettings(
-        environment: @escaping (String) -> String? = UsualSettings.environment
-    ) throws(KVClientError) -> UsualSettings {
+    package func environmentDefaults(
+        environment: @escaping (String) -> String? = EnvironmentDefaults.environment
+    ) throws(KVClientError) -> EnvironmentDefaults {
         let name = profile ?? environment("MARTLET_PROFILE").flatMap { $0.isEmpty ? nil : $0 }
-        return UsualSettings(
+        return EnvironmentDefaults(
             environment: environment, profile: try Profile.load(name, environment: environment))
     }
 
     package func endpointList() throws(KVClientError) -> [Endpoint] {
-        try endpointList(usualSettings())
+        try endpointList(environmentDefaults())
     }
 
-    package func tls() throws(KVClientError) -> KVClientTLS { try tls(usualSettings()) }
+    package func tls() throws(KVClientError) -> KVClientTLS { try tls(environmentDefaults()) }
 
     package func user() throws(KVClientError) -> KVClientUser? {
-        try login.identity(usualSettings())
+        try login.identity(environmentDefaults())
     }
 
     /// The TLS settings. Each one falls back to its own default independently.
-    package func tls(_ usual: UsualSettings) throws(KVClientError) -> KVClientTLS {
+    package func tls(_ defaults: EnvironmentDefaults) throws(KVClientError) -> KVClientTLS {
         var tls = KVClientTLS(
-            authorityFile: authorityFile ?? usual["cacert"]?.text,
-            certificateFile: certificateFile ?? usual["cert"]?.text,
-            keyFile: keyFile ?? usual["key"]?.text, skipsVerification: skipsVerification)
-        if !skipsVerification, let given = usual["insecure-skip-tls-verify"] {
+            caFile: caFile ?? defaults["cacert"]?.text,
+            certificateFile: certificateFile ?? defaults["cert"]?.text,
+            keyFile: keyFile ?? defaults["key"]?.text, skipsVerification: skipsVerification)
+        if !skipsVerification, let given = defaults["insecure-skip-tls-verify"] {
             guard let truth = GoNumber.truth(given.text) else {
                 throw KVClientError(
                     .invalidEndpoint, cause: "\(given.source) is \"\(given.text)\"",
@@ -117,11 +117,13 @@ package struct ConnectionOptions: ParsableArguments {
     }
 
     /// The endpoints; the local default if no flag, variable or profile sets them.
-    package func endpointList(_ usual: UsualSettings) throws(KVClientError) -> [Endpoint] {
+    package func endpointList(_ defaults: EnvironmentDefaults) throws(KVClientError) -> [Endpoint] {
         if !endpoints.isEmpty {
             return try Self.list(endpoints.joined(separator: ","), from: "--endpoints")
         }
-        if let given = usual["endpoints"] { return try Self.list(given.text, from: given.source) }
+        if let given = defaults["endpoints"] {
+            return try Self.list(given.text, from: given.source)
+        }
         return try Endpoint.list(Self.defaultEndpoints)
     }
 
@@ -147,7 +149,7 @@ package struct ConnectionOptions: ParsableArguments {
         let start: String = command + user + flag("--profile", profile)
         guard !endpoints.isEmpty else { return start }
         return start + flag("--endpoints", endpoints.joined(separator: ","))
-            + flag("--cacert", authorityFile) + flag("--cert", certificateFile)
+            + flag("--cacert", caFile) + flag("--cert", certificateFile)
             + flag("--key", keyFile)
     }
 }

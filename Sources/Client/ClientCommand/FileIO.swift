@@ -68,9 +68,9 @@ package enum FileIO {
     }
 
     /// Passes a path to `body` as a C string.
-    package static func withPath<Answer>(
-        _ path: [UInt8], _ body: (UnsafePointer<CChar>) -> Answer
-    ) -> Answer {
+    package static func withPath<Result>(
+        _ path: [UInt8], _ body: (UnsafePointer<CChar>) -> Result
+    ) -> Result {
         (path.map { CChar(bitPattern: $0) } + [0]).withUnsafeBufferPointer { buffer in
             guard let start = buffer.baseAddress else {
                 preconditionFailure("a null-terminated path is never empty")

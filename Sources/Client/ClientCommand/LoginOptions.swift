@@ -23,20 +23,20 @@ package struct LoginOptions: ParsableArguments {
 
     /// The credentials, or nil if no user is configured.
     package func identity(
-        _ usual: UsualSettings,
+        _ defaults: EnvironmentDefaults,
         ask: (String) throws(CommandFailure) -> String = PasswordPrompt.ask
     ) throws(KVClientError) -> KVClientUser? {
-        let setting = user == nil ? usual["user"] : nil
+        let setting = user == nil ? defaults["user"] : nil
         guard let text = user ?? setting?.text, !text.isEmpty else {
             guard password == nil else {
-                throw Self.mistake("--password requires --user", "add --user NAME")
+                throw Self.invalidSetting("--password requires --user", "add --user NAME")
             }
             return nil
         }
         // With a separate password, a colon is part of the user name. `--user NAME:PASSWORD` takes
         // precedence over a password from the environment.
         let colon = text.firstIndex(of: ":")
-        var usualPassword = user == nil || colon == nil ? usual["password"] : nil
+        var usualPassword = user == nil || colon == nil ? defaults["password"] : nil
         // A profile's password applies only to that profile's user.
         if usualPassword?.isInProfile == true, setting?.isInProfile != true { usualPassword = nil }
         if let password = password ?? usualPassword?.text {
@@ -54,7 +54,7 @@ package struct LoginOptions: ParsableArguments {
             Self.typed.withLock { $0 = password }
             return KVClientUser(name: text, password: password)
         } catch {
-            throw Self.mistake(error.text, "pass --password or set ETCDCTL_PASSWORD")
+            throw Self.invalidSetting(error.text, "pass --password or set ETCDCTL_PASSWORD")
         }
     }
 
@@ -65,7 +65,7 @@ package struct LoginOptions: ParsableArguments {
         return " --user " + name.shellQuoted
     }
 
-    private static func mistake(_ cause: String, _ remedy: String) -> KVClientError {
+    private static func invalidSetting(_ cause: String, _ remedy: String) -> KVClientError {
         KVClientError(.invalidEndpoint, cause: cause, remedy: remedy)
     }
 }

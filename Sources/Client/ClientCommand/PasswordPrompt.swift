@@ -10,23 +10,23 @@ package enum PasswordPrompt {
 
     package static func ask(_ question: String) throws(CommandFailure) -> String {
         let terminal = open("/dev/tty", O_RDWR | O_CLOEXEC)
-        var usual = termios()
-        guard terminal >= 0, tcgetattr(terminal, &usual) == 0 else {
+        var defaults = termios()
+        guard terminal >= 0, tcgetattr(terminal, &defaults) == 0 else {
             if terminal >= 0 { close(terminal) }
             throw CommandFailure.usage("cannot prompt for the password without a terminal")
         }
         defer { close(terminal) }
         // Read Ctrl-C as a character, because its signal would exit with echo still disabled.
-        var silent = usual
+        var silent = defaults
         silent.c_lflag &= ~tcflag_t(ECHO | ICANON | ISIG)
         tcsetattr(terminal, TCSAFLUSH, &silent)
         defer {
-            tcsetattr(terminal, TCSAFLUSH, &usual)
+            tcsetattr(terminal, TCSAFLUSH, &defaults)
             _ = write(terminal, "\n", 1)
         }
         _ = question.withCString { write(terminal, $0, strlen($0)) }
         guard let text = try line(terminal) else {
-            tcsetattr(terminal, TCSAFLUSH, &usual)
+            tcsetattr(terminal, TCSAFLUSH, &defaults)
             exit(128 + SIGINT)
         }
         return String(rawBytes: text)
@@ -47,12 +47,12 @@ package enum PasswordPrompt {
         var text: [UInt8] = []
         while true {
             let typed = try FileIO.readSome(terminal, name: "the terminal")
-            guard !typed.isEmpty else { throw nothing }
+            guard !typed.isEmpty else { throw emptyInput }
             for byte in typed {
                 switch byte {
                 case UInt8(ascii: "\n"), UInt8(ascii: "\r"): return text
                 case interrupt: return nil
-                case end: if text.isEmpty { throw nothing }
+                case end: if text.isEmpty { throw emptyInput }
                 case backspace, erase:
                     // Erase all bytes of a multibyte character.
                     while let last = text.popLast(), last & 0xc0 == 0x80 {}
@@ -63,5 +63,5 @@ package enum PasswordPrompt {
         }
     }
 
-    private static var nothing: CommandFailure { .usage("no password was entered") }
+    private static var emptyInput: CommandFailure { .usage("no password was entered") }
 }

@@ -11,14 +11,14 @@ package struct Profile {
     ]
     /// The flags whose value is a file path.
     private static let files: Set<String> = ["cacert", "cert", "key"]
-    private static let usualName = "default"
-    private static let ending = ".conf"
+    private static let defaultName = "default"
+    private static let fileExtension = ".conf"
 
     private let path: String
     private var lines: [String: (number: Int, text: String)] = [:]
 
     /// The profile's value for a flag.
-    package subscript(flag: String) -> UsualSettings.Setting? {
+    package subscript(flag: String) -> EnvironmentDefaults.Setting? {
         lines[flag].flatMap { line in
             line.text.isEmpty
                 ? nil
@@ -29,16 +29,16 @@ package struct Profile {
 
     /// Loads a profile by name or path. Without either, loads `default` if it exists.
     package static func load(
-        _ name: String?, environment: (String) -> String? = UsualSettings.environment
+        _ name: String?, environment: (String) -> String? = EnvironmentDefaults.environment
     ) throws(KVClientError) -> Profile? {
-        let folder = folder(environment)
+        let folder = directory(environment)
         let path: String
         if let name, name.contains("/") {
             path = name
         } else if let folder {
-            path = "\(folder)/\(name ?? usualName)\(ending)"
+            path = "\(folder)/\(name ?? defaultName)\(fileExtension)"
         } else if let name {
-            throw mistake(
+            throw invalidSetting(
                 "cannot locate the profile \(name): neither HOME nor XDG_CONFIG_HOME is set",
                 "pass the path of the file to --profile")
         } else {
@@ -48,7 +48,7 @@ package struct Profile {
         if stat(path, &status) != 0 {
             let reason = errno
             guard name != nil || reason != ENOENT && reason != ENOTDIR else { return nil }
-            throw mistake(
+            throw invalidSetting(
                 "cannot read the profile \(path): \(String(cString: strerror(reason)))",
                 remedy(for: folder, besides: path))
         }
@@ -57,10 +57,10 @@ package struct Profile {
             profile = try Profile(
                 path: path, bytes: try FileIO.read(path), environment: environment)
         } catch {
-            throw mistake(error.text, "correct or remove that line")
+            throw invalidSetting(error.text, "correct or remove that line")
         }
         guard !profile.holdsPassword || status.st_mode & 0o077 == 0 else {
-            throw mistake(
+            throw invalidSetting(
                 "\(path) contains a password and is readable by other users",
                 "run: chmod 600 \(path.shellQuoted)")
         }
@@ -69,7 +69,7 @@ package struct Profile {
 
     package init(
         path: String, bytes: [UInt8],
-        environment: (String) -> String? = UsualSettings.environment
+        environment: (String) -> String? = EnvironmentDefaults.environment
     ) throws(CommandFailure) {
         self.path = path
         var rest = bytes
@@ -138,10 +138,10 @@ package struct Profile {
 
     // MARK: - Profile directory
 
-    private static func folder(_ environment: (String) -> String?) -> String? {
+    private static func directory(_ environment: (String) -> String?) -> String? {
         // The XDG specification says to ignore a relative path.
-        if let folder = environment("XDG_CONFIG_HOME"), folder.hasPrefix("/") {
-            return folder + "/martlet"
+        if let directory = environment("XDG_CONFIG_HOME"), directory.hasPrefix("/") {
+            return directory + "/martlet"
         }
         guard let home = environment("HOME"), !home.isEmpty else { return nil }
         return home + "/.config/martlet"
@@ -155,7 +155,9 @@ package struct Profile {
                 let name = withUnsafePointer(to: &entry.pointee.d_name) {
                     $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(rawCString: $0) }
                 }
-                if name.hasSuffix(ending) { names.append(String(name.dropLast(ending.count))) }
+                if name.hasSuffix(fileExtension) {
+                    names.append(String(name.dropLast(fileExtension.count)))
+                }
             }
         }
         return names.isEmpty
@@ -163,7 +165,7 @@ package struct Profile {
             : "available profiles: \(names.sorted().joined(separator: ", "))"
     }
 
-    private static func mistake(_ cause: String, _ remedy: String) -> KVClientError {
+    private static func invalidSetting(_ cause: String, _ remedy: String) -> KVClientError {
         KVClientError(.invalidEndpoint, cause: cause, remedy: remedy)
     }
 }

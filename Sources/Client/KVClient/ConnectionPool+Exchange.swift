@@ -10,12 +10,12 @@ extension ConnectionPool {
     ///   - waitLimit: the limit for connecting.
     nonisolated func exchange(
         _ method: RPCMethod, _ message: [UInt8], token: String? = nil, effect: CallEffect,
-        at index: Int, timeout: Duration, patience: Duration
-    ) async throws(FailedTry) -> [UInt8] {
+        at index: Int, timeout: Duration, waitLimit: Duration
+    ) async throws(FailedAttempt) -> [UInt8] {
         let connection: GRPCClientConnection
         let started = ContinuousClock.now
         do {
-            connection = try await self.connection(index, patience: patience)
+            connection = try await self.connection(index, waitLimit: waitLimit)
         } catch {
             throw .noConnection(error)
         }
@@ -37,9 +37,9 @@ extension ConnectionPool {
             {
                 await discard(connection, index)
             }
-            let failed = FailedTry(
+            let failed = FailedAttempt(
                 error, effect: effect, endpoint: endpoints[index].description)
-            if Task.isCancelled, case .repeats = failed { throw .ends(.cancelledByCaller) }
+            if Task.isCancelled, case .retryable = failed { throw .permanent(.cancelledByCaller) }
             throw failed
         }
     }

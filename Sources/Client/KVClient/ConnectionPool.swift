@@ -55,7 +55,7 @@ actor ConnectionPool {
     ///
     /// - Parameter waitLimit: a shorter limit than the dial timeout for this caller's wait.
     func connection(
-        _ index: Int, patience: Duration? = nil
+        _ index: Int, waitLimit: Duration? = nil
     ) async throws(KVClientError) -> GRPCClientConnection {
         guard !isShutDown else {
             throw KVClientError(.cancelled, cause: "the client is shut down")
@@ -89,16 +89,16 @@ actor ConnectionPool {
                 }
             }
         }
-        let patience = min(patience ?? dialTimeout, dialTimeout)
+        let waitLimit = min(waitLimit ?? dialTimeout, dialTimeout)
         do {
-            let connection = try await PatientWait.value(of: task, patience: patience)
+            let connection = try await SharedTaskWait.value(of: task, timeout: waitLimit)
             if case .dialing(task) = slots[index] { slots[index] = .open(connection) }
             if isShutDown { await connection.close() }
             return connection
         } catch is CancellationError {
             throw .cancelledByCaller
-        } catch is PatientWait.Expired {
-            throw dialError(ChannelError.connectTimeout(TimeAmount(patience)), endpoints[index])
+        } catch is SharedTaskWait.Expired {
+            throw dialError(ChannelError.connectTimeout(TimeAmount(waitLimit)), endpoints[index])
         } catch {
             forget(task, index)
             throw dialError(error, endpoints[index])
@@ -147,7 +147,7 @@ actor ConnectionPool {
 
     /// The TLS material for an endpoint; nil for plaintext.
     private func material(_ endpoint: Endpoint) throws(KVClientError) -> TLSMaterial? {
-        guard endpoint.isSecure ?? tls.isGiven else { return nil }
+        guard endpoint.isSecure ?? tls.isConfigured else { return nil }
         if let tlsSource { return tlsSource.current }
         do throws(TLSFileError) {
             let source = try TLSSource(tls.options(), isServer: false)
@@ -190,7 +190,7 @@ actor ConnectionPool {
         } catch {
             if let failure = failure.latest { throw failure }
             guard NIODeadline.now() < deadline else { throw ChannelError.connectTimeout(timeout) }
-            throw SilentEnd(isSecure: material != nil, error: error)
+            throw ClosedBeforeResponse(isSecure: material != nil, error: error)
         }
         return connection
     }
@@ -207,7 +207,7 @@ actor ConnectionPool {
     }
 
     /// The server closed the connection before sending anything.
-    private struct SilentEnd: Error {
+    private struct ClosedBeforeResponse: Error {
         var isSecure: Bool
         var error: any Error
     }
@@ -230,7 +230,7 @@ actor ConnectionPool {
         case let failure as TLSFailure:
             cause = failure.description
             remedy = "check the TLS files and the endpoint's host name"
-        case let end as SilentEnd:
+        case let end as ClosedBeforeResponse:
             cause = Self.text(end.error)
             remedy =
                 end.isSecure

@@ -1,5 +1,5 @@
 /// An element of a `FollowedRange`.
-public enum RangeNotice: Equatable, Sendable {
+public enum RangeUpdate: Equatable, Sendable {
     /// The current contents of the range. This comes first, and again whenever individual changes
     /// are unavailable because the history was compacted or the cluster was rebuilt.
     case state([Etcd.KeyValue], revision: Int64)
@@ -36,13 +36,13 @@ public struct FollowedRange: AsyncSequence, Sendable {
         }
 
         /// The next update; nil if the task is cancelled.
-        public mutating func next() async throws(KVClientError) -> RangeNotice? {
+        public mutating func next() async throws(KVClientError) -> RangeUpdate? {
             while !Task.isCancelled {
                 do throws(KVClientError) {
-                    if let notice = try await take() { return notice }
+                    if let update = try await take() { return update }
                 } catch {
                     if Task.isCancelled { return nil }
-                    guard error.mayPass else { throw error }
+                    guard error.isRetryable else { throw error }
                     if !isInterrupted {
                         isInterrupted = true
                         return .interrupted(error)
@@ -53,7 +53,7 @@ public struct FollowedRange: AsyncSequence, Sendable {
             return nil
         }
 
-        private mutating func take() async throws(KVClientError) -> RangeNotice? {
+        private mutating func take() async throws(KVClientError) -> RangeUpdate? {
             guard let watch else {
                 let state = try await client.state(of: range)
                 var options = WatchOptions(range)

@@ -34,17 +34,17 @@ extension KVClient {
                 do {
                     // Divide the dial time, so that unresponsive endpoints cannot use up the share
                     // of later ones.
-                    let answer = try await attempt(
+                    let response = try await attempt(
                         method, message, effect: effect, at: index, timeout: share,
-                        patience: remaining / (order.count - position))
+                        waitLimit: remaining / (order.count - position))
                     if endpoint == nil, index != first { await pool.prefer(index) }
-                    return try decode(answer, from: index)
+                    return try decode(response, from: index)
                 } catch {
                     switch error {
-                    case .ends(let cause):
+                    case .permanent(let cause):
                         throw explain(cause, needs: RequiredPermissions.describe(method, request))
                     case .noConnection(let cause): lastError = cause
-                    case .repeats(let cause):
+                    case .retryable(let cause):
                         configuration.logger?.debug(
                             "request failed and can be retried",
                             metadata: ["method": "\(method)", "error": "\(cause)"])
@@ -78,11 +78,11 @@ extension KVClient {
 
     private func decode<Response: Message>(
         _ bytes: [UInt8], from index: Int
-    ) throws(FailedTry) -> Response {
+    ) throws(FailedAttempt) -> Response {
         do {
             return try Self.decode(bytes, endpoint: pool.endpoints[index])
         } catch {
-            throw .ends(error)
+            throw .permanent(error)
         }
     }
 

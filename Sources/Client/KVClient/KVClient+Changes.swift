@@ -14,7 +14,7 @@ package struct ChangeLog {
     private let client: KVClient
     /// The request for the next page; nil after the last one.
     private var request: Martletpb_ChangesRequest?
-    private var page: ArraySlice<Etcd.KeptChange> = []
+    private var page: ArraySlice<Etcd.ChangeRecord> = []
 
     /// - Parameter ranges: the keys to list, as far as the caller may read them.
     package init(_ client: KVClient, ranges: [KeyRange]) {
@@ -28,8 +28,8 @@ package struct ChangeLog {
     }
 
     /// The changes of the next older revision; nil after the oldest.
-    package mutating func nextRevision() async throws(KVClientError) -> [Etcd.KeptChange]? {
-        var changes: [Etcd.KeptChange] = []
+    package mutating func nextRevision() async throws(KVClientError) -> [Etcd.ChangeRecord]? {
+        var changes: [Etcd.ChangeRecord] = []
         while true {
             let revision = (changes.first ?? page.first)?.kv.modRevision
             while page.first != nil, page.first?.kv.modRevision == revision {

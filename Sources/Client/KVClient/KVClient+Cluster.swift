@@ -169,7 +169,7 @@ extension KVClient {
         do throws(GRPCCallError) {
             try await stream.send(Self.encode(Etcdserverpb_SnapshotRequest()))
         } catch {
-            throw FailedTry(error, effect: .reads, endpoint: name).cause
+            throw FailedAttempt(error, effect: .reads, endpoint: name).cause
         }
         stream.finishSending()
         while true {
@@ -177,7 +177,7 @@ extension KVClient {
             do throws(GRPCCallError) {
                 message = try await stream.receive()
             } catch {
-                throw FailedTry(error, effect: .reads, endpoint: name).cause
+                throw FailedAttempt(error, effect: .reads, endpoint: name).cause
             }
             guard let message else { break }
             let response: Etcdserverpb_SnapshotResponse = try Self.decode(

@@ -12,7 +12,7 @@ public struct KeyHistory: Equatable, Sendable {
 extension KVClient {
     /// Progress requests are repeated, because a server ignores them while the watch is catching
     /// up.
-    private static let pauseBetweenQuestions = Duration.milliseconds(20)
+    private static let progressRequestInterval = Duration.milliseconds(20)
 
     /// Reads a key's revision history, back to the last compaction.
     public func history(of key: [UInt8]) async throws(KVClientError) -> KeyHistory {
@@ -29,18 +29,18 @@ extension KVClient {
         let asking = Task {
             while !Task.isCancelled {
                 await watch.requestProgress()
-                try await Task.sleep(for: Self.pauseBetweenQuestions)
+                try await Task.sleep(for: Self.progressRequestInterval)
             }
         }
         defer { asking.cancel() }
-        var told: Int64 = 0
-        while told < history.revision {
+        var delivered: Int64 = 0
+        while delivered < history.revision {
             switch try await watch.next() {
             case .established: break
             case .events(let events, _):
                 history.events += events.filter { $0.kv.modRevision <= history.revision }
-                told = events.last?.kv.modRevision ?? told
-            case .progress(let revision): told = revision
+                delivered = events.last?.kv.modRevision ?? delivered
+            case .progress(let revision): delivered = revision
             case .compacted(let revision):
                 history.compactedRevision = revision
                 history.events = try await past(range, before: revision)

@@ -46,7 +46,7 @@ extension KVClient {
     /// Runs `body` while holding a lock whose name and value are strings.
     public func withLock<Value: Sendable>(
         _ name: String, value: String = "", ttlSeconds: Int64 = 10,
-        _ body: @escaping @Sendable (Hold) async throws -> Value
+        _ body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(Array(name.utf8), value: Array(value.utf8), ttlSeconds: ttlSeconds, body)
     }
@@ -54,14 +54,14 @@ extension KVClient {
     /// Runs `body` as the leader of an election whose name and value are strings.
     public func withLeadership<Value: Sendable>(
         of election: String, value: String, ttlSeconds: Int64 = 10,
-        _ body: @escaping @Sendable (Hold) async throws -> Value
+        _ body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
         try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
     }
 
     /// Replaces the value that the leader publishes.
-    public func proclaim(_ value: String, as hold: Hold) async throws(KVClientError) {
-        try await proclaim(Array(value.utf8), as: hold)
+    public func proclaim(_ value: String, as lock: LockHandle) async throws(KVClientError) {
+        try await proclaim(Array(value.utf8), as: lock)
     }
 
     /// The leader of an election or the holder of a lock; nil if there is none.

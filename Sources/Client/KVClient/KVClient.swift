@@ -80,7 +80,7 @@ public enum Etcd {
     /// A hash of one member's store.
     public typealias HashKVResponse = Etcdserverpb_HashKVResponse
     /// An entry of the change history, with its author and reason.
-    public typealias KeptChange = Martletpb_KeptChange
+    public typealias ChangeRecord = Martletpb_KeptChange
     /// The author, time and reason of a change.
     public typealias ChangeNote = Martletpb_ChangeNote
     /// A last will or confirmed commit whose lease is still alive.
@@ -90,7 +90,7 @@ public enum Etcd {
     /// The pending and the recently ended last wills and confirmed commits.
     public typealias WillsResponse = Martletpb_WillsResponse
     /// A value that violates a validation rule.
-    public typealias ValueFault = Martletpb_ValueFault
+    public typealias ValidationFailure = Martletpb_ValueFault
     /// The response to a defragmentation.
     public typealias DefragmentResponse = Etcdserverpb_DefragmentResponse
     /// A list of alarms.

@@ -67,18 +67,18 @@ public enum CallEffect: Sendable {
 }
 
 /// A failed attempt, classified by whether the request can be retried.
-enum FailedTry: Error, Equatable {
+enum FailedAttempt: Error, Equatable {
     /// The endpoint is unreachable, and nothing was sent.
     case noConnection(KVClientError)
     /// A retry, at this or another endpoint, is safe and may succeed.
-    case repeats(KVClientError)
+    case retryable(KVClientError)
     /// The request must not be retried.
-    case ends(KVClientError)
+    case permanent(KVClientError)
 
     /// The underlying error.
     var cause: KVClientError {
         switch self {
-        case .noConnection(let error), .repeats(let error), .ends(let error): error
+        case .noConnection(let error), .retryable(let error), .permanent(let error): error
         }
     }
 
@@ -95,30 +95,30 @@ enum FailedTry: Error, Equatable {
         }
         switch error.reach {
         case .neverSent:
-            self = .repeats(failure(.unreachable))
+            self = .retryable(failure(.unreachable))
         case .outcomeUnknown:
             switch effect {
-            case .reads: self = .repeats(failure(.timedOut))
-            case .writes: self = .ends(failure(.outcomeUnknown, Self.unknownRemedy))
+            case .reads: self = .retryable(failure(.timedOut))
+            case .writes: self = .permanent(failure(.outcomeUnknown, Self.unknownRemedy))
             }
         case .answered:
-            guard Self.isPassing(error.status.code) else {
-                self = .ends(failure(.refused(error.status.code), Self.remedy(error.status)))
+            guard Self.isTransient(error.status.code) else {
+                self = .permanent(failure(.refused(error.status.code), Self.remedy(error.status)))
                 return
             }
             switch effect {
-            case .reads: self = .repeats(failure(.refused(error.status.code)))
+            case .reads: self = .retryable(failure(.refused(error.status.code)))
             case .writes:
                 self =
                     Self.wroteNothing(error.status)
-                    ? .ends(failure(.refused(error.status.code), "try again"))
-                    : .ends(failure(.outcomeUnknown, Self.unknownRemedy))
+                    ? .permanent(failure(.refused(error.status.code), "try again"))
+                    : .permanent(failure(.outcomeUnknown, Self.unknownRemedy))
             }
         }
     }
 
     /// Whether a status code reports a transient condition of the server, not an invalid request.
-    static func isPassing(_ code: GRPCStatusCode) -> Bool {
+    static func isTransient(_ code: GRPCStatusCode) -> Bool {
         switch code {
         case .unavailable, .deadlineExceeded, .canceled, .internal, .unknown, .aborted: true
         case .ok, .invalidArgument, .notFound, .alreadyExists, .permissionDenied,

@@ -6,7 +6,7 @@ import SecureTransport
 /// Files are in PEM format. A changed file is reloaded for new connections.
 public struct KVClientTLS: Sendable, Equatable {
     /// The CA bundle for verifying servers; nil uses the system's trust store.
-    public var authorityFile: String?
+    public var caFile: String?
     /// The client certificate, for mTLS.
     public var certificateFile: String?
     /// The private key of the client certificate.
@@ -16,10 +16,10 @@ public struct KVClientTLS: Sendable, Equatable {
 
     /// Creates TLS settings.
     public init(
-        authorityFile: String? = nil, certificateFile: String? = nil, keyFile: String? = nil,
+        caFile: String? = nil, certificateFile: String? = nil, keyFile: String? = nil,
         skipsVerification: Bool = false
     ) {
-        self.authorityFile = authorityFile
+        self.caFile = caFile
         self.certificateFile = certificateFile
         self.keyFile = keyFile
         self.skipsVerification = skipsVerification
@@ -32,13 +32,13 @@ public struct KVClientTLS: Sendable, Equatable {
     )
 
     /// Whether any setting differs from its default.
-    var isGiven: Bool { self != KVClientTLS() }
+    var isConfigured: Bool { self != KVClientTLS() }
 
     func options() throws(TLSFileError) -> TLSOptions {
         var options = TLSOptions()
         options.protocols = ["h2"]
         options.verifiesPeer = !skipsVerification
-        options.authorities = authorityFile.map { TLSFile($0, setting: Self.names.authority) }
+        options.caFile = caFile.map { TLSFile($0, setting: Self.names.authority) }
         switch (certificateFile, keyFile) {
         case (let certificate?, let key?):
             options.identity = .files(

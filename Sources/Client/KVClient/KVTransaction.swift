@@ -27,7 +27,7 @@ extension Data: KVBytes {
 
 /// An atomic if/then/else over keys.
 public struct KVTransaction: Equatable, Sendable {
-    /// The protobuf form, for `provisionalTxn` and `setLastWill`.
+    /// The protobuf form, for `confirmedCommit` and `setLastWill`.
     public private(set) var request: Etcd.TxnRequest = Etcd.TxnRequest()
 
     /// Runs `success` if all conditions hold, and otherwise `failure`.
@@ -118,7 +118,7 @@ extension KVTransaction {
         }
 
         /// The lock or leadership is still held.
-        public static func held(_ hold: Hold) -> Condition { Condition(hold.isHeld) }
+        public static func held(_ lock: LockHandle) -> Condition { Condition(lock.isHeld) }
     }
 
     /// A step of a branch.

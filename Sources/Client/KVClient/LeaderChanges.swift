@@ -27,7 +27,7 @@ public struct LeaderChanges: AsyncSequence, Sendable {
                 do throws(KVClientError) {
                     return .some(try await nextChange())
                 } catch {
-                    guard error.mayPass || Task.isCancelled else { throw error }
+                    guard error.isRetryable || Task.isCancelled else { throw error }
                     try? await Task.sleep(for: backoff.next())
                 }
             }
@@ -42,12 +42,12 @@ public struct LeaderChanges: AsyncSequence, Sendable {
                     needsRead = try await concernsLeader(watch)
                     continue
                 }
-                let answer = try await client.front(candidates)
-                let isNews = watch == nil || answer.kvs.first != leader
-                (leader, needsRead) = (answer.kvs.first, false)
+                let response = try await client.firstCandidate(candidates)
+                let isNews = watch == nil || response.kvs.first != leader
+                (leader, needsRead) = (response.kvs.first, false)
                 if watch == nil {
                     var options = WatchOptions(candidates)
-                    options.startRevision = answer.header.revision + 1
+                    options.startRevision = response.header.revision + 1
                     watch = client.watch(options)
                 }
                 if isNews { return leader }

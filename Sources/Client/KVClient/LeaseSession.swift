@@ -88,10 +88,10 @@ public actor LeaseSession {
     /// Grants a new lease if that one has expired, and registers in both cases.
     public func resume(_ id: Int64) async throws(KVClientError) {
         do throws(KVClientError) {
-            let answer = try await client.leaseKeepAlive(id)
-            guard answer.ttl > 0 else { return try await start() }
+            let response = try await client.leaseKeepAlive(id)
+            guard response.ttl > 0 else { return try await start() }
             leaseID = id
-            grantedSeconds = answer.ttl
+            grantedSeconds = response.ttl
         } catch {
             guard case .refused(.notFound) = error.kind else { throw error }
             return try await start()
@@ -118,7 +118,7 @@ public actor LeaseSession {
                 pause = renewalInterval
             } catch {
                 guard !Task.isCancelled else { return }
-                guard error.mayPass else { throw error }
+                guard error.isRetryable else { throw error }
                 pause = min(backoff.next(), renewalInterval)
             }
         }
@@ -141,12 +141,12 @@ public actor LeaseSession {
         case .idle, .active, .unsure, .ended: break
         }
         do throws(KVClientError) {
-            let answer = try await client.leaseKeepAlive(leaseID, timeout: renewalInterval)
-            guard answer.ttl > 0 else {
+            let response = try await client.leaseKeepAlive(leaseID, timeout: renewalInterval)
+            guard response.ttl > 0 else {
                 change(.lost(id: leaseID))
                 return try await reestablish()
             }
-            change(.active(id: leaseID, ttlSeconds: answer.ttl))
+            change(.active(id: leaseID, ttlSeconds: response.ttl))
         } catch {
             if case .refused(.notFound) = error.kind {
                 change(.lost(id: leaseID))
@@ -187,10 +187,10 @@ extension LeaseSession.State {
 extension KVClientError {
     /// Whether the failure is a transient problem of a server or connection. For `outcomeUnknown`,
     /// retry only idempotent writes.
-    public var mayPass: Bool {
+    public var isRetryable: Bool {
         switch kind {
         case .unreachable, .timedOut, .outcomeUnknown: true
-        case .refused(let code): FailedTry.isPassing(code) || code == .resourceExhausted
+        case .refused(let code): FailedAttempt.isTransient(code) || code == .resourceExhausted
         case .invalidEndpoint, .invalidAnswer, .cancelled: false
         }
     }

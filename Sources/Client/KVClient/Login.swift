@@ -33,21 +33,22 @@ actor Login {
     ///   - void: a token that a server has rejected.
     ///   - waitLimit: how long to wait for the login.
     func token(
-        at endpoint: Int, insteadOf void: Token? = nil, patience: Duration
-    ) async throws(FailedTry) -> Token {
+        at endpoint: Int, insteadOf void: Token? = nil, waitLimit: Duration
+    ) async throws(FailedAttempt) -> Token {
         if let newest, newest != void { return newest }
         let task = running[endpoint] ?? begin(at: endpoint)
         do {
-            return try await PatientWait.value(of: task, patience: patience)
-        } catch let failure as FailedTry {
+            return try await SharedTaskWait.value(of: task, timeout: waitLimit)
+        } catch let failure as FailedAttempt {
             throw failure
         } catch is CancellationError {
-            throw .ends(.cancelledByCaller)
+            throw .permanent(.cancelledByCaller)
         } catch {
-            throw .repeats(
+            throw .retryable(
                 KVClientError(
                     .timedOut, endpoint: pool.endpoints[endpoint].description,
-                    cause: "no response to the login within \(GoDuration.text(rounding: patience))",
+                    cause:
+                        "no response to the login within \(GoDuration.text(rounding: waitLimit))",
                     remedy: "raise the timeout, or check the server's log"))
         }
     }
@@ -65,15 +66,15 @@ actor Login {
         return task
     }
 
-    private func logIn(at endpoint: Int) async throws(FailedTry) -> String? {
+    private func logIn(at endpoint: Int) async throws(FailedAttempt) -> String? {
         var request = Etcdserverpb_AuthenticateRequest()
         request.name = user.name
         request.password = user.password
         let answer: [UInt8]
-        do throws(FailedTry) {
+        do throws(FailedAttempt) {
             answer = try await pool.exchange(
                 .authenticate, KVClient.encode(request), effect: .reads, at: endpoint,
-                timeout: timeout, patience: timeout)
+                timeout: timeout, waitLimit: timeout)
         } catch {
             guard error.cause.cause == EtcdError.authNotEnabled.message else { throw error }
             return nil
@@ -83,7 +84,7 @@ actor Login {
                 answer, endpoint: pool.endpoints[endpoint])
             return response.token
         } catch {
-            throw .ends(error)
+            throw .permanent(error)
         }
     }
 }
@@ -91,7 +92,7 @@ actor Login {
 extension KVClientError {
     /// Whether the server rejected the request for a missing or invalid token, without executing
     /// it.
-    var wantsLogin: Bool {
+    var requiresLogin: Bool {
         [EtcdError.invalidAuthToken, .authRevisionOld, .userNameEmpty].contains {
             $0.message == cause && kind == .refused($0.code)
         }
@@ -102,21 +103,21 @@ extension KVClient {
     /// Makes one attempt at one endpoint. If the token is rejected, logs in and tries once more.
     func attempt(
         _ method: RPCMethod, _ message: [UInt8], effect: CallEffect, at index: Int,
-        timeout: Duration, patience: Duration
-    ) async throws(FailedTry) -> [UInt8] {
+        timeout: Duration, waitLimit: Duration
+    ) async throws(FailedAttempt) -> [UInt8] {
         let deadline = ContinuousClock.now + timeout
-        var token = try await login?.token(at: index, patience: min(timeout, patience))
+        var token = try await login?.token(at: index, waitLimit: min(timeout, waitLimit))
         var isRenewed = false
         while true {
-            do throws(FailedTry) {
+            do throws(FailedAttempt) {
                 return try await pool.exchange(
                     method, message, token: token?.text, effect: effect, at: index,
-                    timeout: deadline - .now, patience: patience)
+                    timeout: deadline - .now, waitLimit: waitLimit)
             } catch {
-                guard let login, !isRenewed, error.cause.wantsLogin else { throw error }
+                guard let login, !isRenewed, error.cause.requiresLogin else { throw error }
                 isRenewed = true
                 token = try await login.token(
-                    at: index, insteadOf: token, patience: deadline - .now)
+                    at: index, insteadOf: token, waitLimit: deadline - .now)
             }
         }
     }
@@ -131,8 +132,8 @@ extension KVClient {
         request.countOnly = true
         request.serializable = true
         let _: Etcd.RangeResponse = try await call(.range, request, effect: .reads, at: index)
-        do throws(FailedTry) {
-            let token = try await login.token(at: index, patience: configuration.commandTimeout)
+        do throws(FailedAttempt) {
+            let token = try await login.token(at: index, waitLimit: configuration.commandTimeout)
             return token.text.map { [("token", $0)] } ?? []
         } catch {
             throw error.cause

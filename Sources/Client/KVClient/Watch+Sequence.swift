@@ -6,7 +6,7 @@ extension Watch: AsyncSequence {
         fileprivate let watch: Watch
 
         /// The next update; nil if the task is cancelled.
-        public func next() async throws(KVClientError) -> WatchNotice? {
+        public func next() async throws(KVClientError) -> WatchUpdate? {
             do throws(KVClientError) {
                 return try await watch.next()
             } catch {

@@ -26,7 +26,7 @@ public struct WatchOptions: Equatable, Sendable {
 }
 
 /// An element of a `Watch`.
-public enum WatchNotice: Equatable, Sendable {
+public enum WatchUpdate: Equatable, Sendable {
     /// The watch was created on a server, initially or after an interruption.
     case established(endpoint: Endpoint, revision: Int64)
     /// Changes, in order. A revision is never split across updates.
@@ -65,7 +65,7 @@ public actor Watch {
     }
 
     /// Returns the next update. Throws if the server rejects the watch or the task is cancelled.
-    public func next() async throws(KVClientError) -> WatchNotice {
+    public func next() async throws(KVClientError) -> WatchUpdate {
         while true {
             if Task.isCancelled { throw .cancelledByCaller }
             do throws(KVClientError) {
@@ -74,11 +74,11 @@ public actor Watch {
                     continue
                 }
                 let response = try await receive(stream)
-                if let notice = try await takeRebuilt(response) { return notice }
-                if let notice = try take(response) { return notice }
+                if let update = try await takeRebuilt(response) { return update }
+                if let update = try take(response) { return update }
             } catch {
                 if Task.isCancelled { throw .cancelledByCaller }
-                guard error.mayPass || client.login != nil && error.wantsLogin else {
+                guard error.isRetryable || client.login != nil && error.requiresLogin else {
                     throw client.explain(
                         error, needs: RequiredPermissions.describe("read", options.range))
                 }
@@ -168,7 +168,7 @@ public actor Watch {
     /// lagging member looks the same at first, so a linearizable read decides.
     private func takeRebuilt(
         _ response: Etcdserverpb_WatchResponse
-    ) async throws(KVClientError) -> WatchNotice? {
+    ) async throws(KVClientError) -> WatchUpdate? {
         guard response.created, !response.canceled, !resumption.seen.admits(response.header) else {
             resumption.seen.add(response.header)
             return nil
@@ -188,19 +188,19 @@ public actor Watch {
     }
 
     /// Returns the update for a response, if there is one.
-    private func take(_ response: Etcdserverpb_WatchResponse) throws(KVClientError) -> WatchNotice?
+    private func take(_ response: Etcdserverpb_WatchResponse) throws(KVClientError) -> WatchUpdate?
     {
         switch resumption.take(response) {
         case .established(let revision):
             isInterrupted = false
             backoff = Backoff()
             return .established(endpoint: endpoint, revision: revision)
-        case .tell(let notice): return notice
+        case .deliver(let update): return update
         case .nothing: return nil
-        case .ended(let notice):
+        case .ended(let update):
             stream?.cancel()
             stream = nil
-            return notice
+            return update
         case .refused(let reason):
             stream?.cancel()
             stream = nil
@@ -219,7 +219,7 @@ public actor Watch {
         {
             await client.pool.discard(connection, endpointIndex)
         }
-        return FailedTry(error, effect: .reads, endpoint: endpoint.description).cause
+        return FailedAttempt(error, effect: .reads, endpoint: endpoint.description).cause
     }
 }
 
@@ -258,9 +258,9 @@ struct WatchResumption: Equatable {
     /// The action that a response requires.
     enum Step: Equatable {
         case established(revision: Int64)
-        case tell(WatchNotice)
+        case deliver(WatchUpdate)
         case nothing
-        case ended(WatchNotice)
+        case ended(WatchUpdate)
         case refused(String)
     }
 
@@ -290,10 +290,10 @@ struct WatchResumption: Equatable {
             // delivered.
             guard response.header.revision >= nextRevision else { return .nothing }
             nextRevision = response.header.revision + 1
-            return .tell(.progress(revision: response.header.revision))
+            return .deliver(.progress(revision: response.header.revision))
         }
         nextRevision = max(nextRevision, last.kv.modRevision + 1)
-        return .tell(.events(response.events, revision: response.header.revision))
+        return .deliver(.events(response.events, revision: response.header.revision))
     }
 }
 

@@ -20,12 +20,12 @@ struct FoundValue {
         case .string: .string(try text())
         case .int: .int(try one("an integer", Self.integer))
         case .double: .double(try one("a number", Self.number))
-        case .bool: .bool(try one("true or false", Self.truth))
+        case .bool: .bool(try one("true or false", Self.boolean))
         case .bytes: .bytes(try binary())
         case .stringArray: .stringArray(try texts())
         case .intArray: .intArray(try each("integers", Self.integer))
         case .doubleArray: .doubleArray(try each("numbers", Self.number))
-        case .boolArray: .boolArray(try each("true or false", Self.truth))
+        case .boolArray: .boolArray(try each("true or false", Self.boolean))
         case .byteChunkArray: .byteChunkArray(try each("base64", Self.base64))
         }
     }
@@ -100,7 +100,7 @@ struct FoundValue {
 
     private static func number(_ text: Substring) -> Double? { Double(text) }
 
-    private static func truth(_ text: Substring) -> Bool? {
+    private static func boolean(_ text: Substring) -> Bool? {
         switch text.lowercased() {
         case "true", "yes", "on", "1": true
         case "false", "no", "off", "0": false

@@ -4,7 +4,7 @@ import ServiceLifecycle
 
 extension KVConfigurationProvider: Service {
     /// The delay before retrying after the server has rejected the watch.
-    private static let pauseAfterRefusal = Duration.seconds(10)
+    private static let backoffAfterRejection = Duration.seconds(10)
 
     /// Applies changes from the store until the service group shuts down or the task is cancelled.
     ///
@@ -14,32 +14,32 @@ extension KVConfigurationProvider: Service {
     }
 
     /// Follows the store until the task is cancelled.
-    func follow(pauseAfterRefusal: Duration = pauseAfterRefusal) async {
+    func follow(backoffAfterRejection: Duration = backoffAfterRejection) async {
         while !Task.isCancelled {
             do {
-                for try await notice in followed {
-                    take(notice)
-                    await report(notice)
+                for try await update in followed {
+                    take(update)
+                    await report(update)
                 }
             } catch {
-                setCutOff(true)
+                setInterrupted(true)
                 options.logger.error(
                     "the server rejected the watch; using the last known configuration",
                     metadata: ["prefix": "\(prefix)", "error": "\(error)"])
                 // Retry, because a revoked permission may be granted again.
-                try? await Task.sleep(for: pauseAfterRefusal)
+                try? await Task.sleep(for: backoffAfterRejection)
             }
         }
     }
 
     /// Reports the applied revision to the cluster. A failure, such as a missing permission, is
     /// only logged.
-    private func report(_ notice: RangeNotice) async {
+    private func report(_ update: RangeUpdate) async {
         guard let reports else { return }
-        switch notice {
+        switch update {
         case .state(_, let revision), .changes(_, let revision):
             do throws(KVClientError) {
-                try await reports.runs(revision)
+                try await reports.reportApplied(revision: revision)
             } catch {
                 options.logger.warning(
                     "cannot report the applied revision to the cluster",
@@ -49,15 +49,15 @@ extension KVConfigurationProvider: Service {
         }
     }
 
-    private func take(_ notice: RangeNotice) {
+    private func take(_ notice: RangeUpdate) {
         switch notice {
         case .state(let pairs, _):
-            if update({ $0.replace(with: pairs) }) { keepCopy() }
+            if update({ $0.replace(with: pairs) }) { writeCache() }
             noteConnection()
         case .changes(let events, _):
-            if update({ $0.apply(events) }) { keepCopy() }
+            if update({ $0.apply(events) }) { writeCache() }
         case .interrupted(let error):
-            setCutOff(true)
+            setInterrupted(true)
             options.logger.warning(
                 "no endpoint is reachable; using the last known configuration",
                 metadata: ["error": "\(error)"])
@@ -66,7 +66,7 @@ extension KVConfigurationProvider: Service {
     }
 
     private func noteConnection() {
-        guard setCutOff(false) else { return }
+        guard setInterrupted(false) else { return }
         options.logger.notice("the connection is restored; the configuration is up to date")
     }
 }

@@ -25,14 +25,14 @@ public final class KVConfigurationProvider: Sendable {
         public var secrets: [String] = []
         /// A file that caches the last known configuration, for startup while no endpoint is
         /// reachable.
-        public var copyPath: String?
+        public var cachePath: String?
         /// Whether the cache file includes secrets.
-        public var copiesSecrets = false
+        public var cachesSecrets = false
         /// Whether to start with no values if no endpoint is reachable and there is no cache file.
-        public var mayStartEmpty = false
+        public var allowsEmptyStart = false
         /// The identity under which the program takes part in rollouts. The provider then reports
         /// the applied revision to the cluster, and `reportFailure` rejects a configuration.
-        public var instance: InstanceIdentity?
+        public var subscriber: Subscriber?
         /// Whether keys named like `application.yaml`, `app.json`, `app.properties` or `.env`
         /// supply their settings to the directory that they are in.
         public var expandsDocuments: Bool = false
@@ -53,7 +53,7 @@ public final class KVConfigurationProvider: Sendable {
     private struct State {
         var configuration: StoredConfiguration
         /// Whether the watch is interrupted, so that the configuration may be stale.
-        var isCutOff = false
+        var isInterrupted = false
         var watchers = 0
         var valueWatchers: [Int: ValueWatcher] = [:]
         var snapshotWatchers: [Int: AsyncStream<any ConfigSnapshot>.Continuation] = [:]
@@ -65,7 +65,7 @@ public final class KVConfigurationProvider: Sendable {
 
         /// Notifies the affected watchers. This runs under the lock, so that updates cannot be
         /// reordered.
-        mutating func tell() {
+        mutating func notifyWatchers() {
             for watcher in snapshotWatchers.values { watcher.yield(configuration) }
             for (id, watcher) in valueWatchers {
                 let value = configuration.lookUp(watcher.key, watcher.type)
@@ -83,7 +83,7 @@ public final class KVConfigurationProvider: Sendable {
     let prefix: String
     let options: Options
     /// Reports the subscriber's status; nil without a subscriber.
-    let reports: InstanceReports?
+    let reports: SubscriberStatusReporter?
     private let state: Mutex<State>
 
     /// Reads the configuration under a prefix, whose trailing slash is optional. If no endpoint is
@@ -93,32 +93,32 @@ public final class KVConfigurationProvider: Sendable {
     public convenience init(
         _ client: KVClient, prefix: String, options: Options = Options()
     ) async throws {
-        self.init(knowingNothing: client, prefix: prefix, options: options)
+        self.init(empty: client, prefix: prefix, options: options)
         var notices = followed.makeAsyncIterator()
         switch try await notices.next() {
         case .interrupted(let error): try startWithout(error)
         case .state(let pairs, _):
             // The cache file supplies the last valid version of a document that is broken now.
-            if let cached = options.copyPath.flatMap({ ConfigurationCopy(path: $0).read() }) {
+            if let cached = options.cachePath.flatMap({ ConfigurationCache(path: $0).read() }) {
                 update { $0.replace(with: cached) }
             }
             update { $0.replace(with: pairs) }
             // Write the file even for an empty configuration, because an older cache would be
             // wrong.
-            keepCopy()
+            writeCache()
         case nil: throw CancellationError()
         case .changes, .resumed: preconditionFailure("the first update must be the initial state")
         }
     }
 
     /// Creates a provider without values.
-    init(knowingNothing client: KVClient, prefix: String, options: Options) {
+    init(empty client: KVClient, prefix: String, options: Options) {
         self.client = client
         self.prefix = prefix.isEmpty || prefix.hasSuffix("/") ? prefix : prefix + "/"
         self.options = options
         providerName = "KVConfigurationProvider[\(self.prefix)]"
-        reports = options.instance.map { [prefix = self.prefix] in
-            InstanceReports(client, of: $0, range: prefix)
+        reports = options.subscriber.map { [prefix = self.prefix] in
+            SubscriberStatusReporter(client, of: $0, range: prefix)
         }
         state = Mutex(
             State(
@@ -129,11 +129,11 @@ public final class KVConfigurationProvider: Sendable {
     }
 
     /// The updates of the prefix, including staged values if the program is a subscriber.
-    var followed: SeenRange {
-        guard let instance = options.instance else {
+    var followed: ConfigurationRange {
+        guard let instance = options.subscriber else {
             return .plain(client.follow(.prefix(prefix)))
         }
-        return .instance(
+        return .subscriber(
             client.follow(.prefix(prefix), as: instance, reports: reports) { [options] error in
                 options.logger.warning(
                     "cannot read rollouts; using the stable configuration",
@@ -146,18 +146,18 @@ public final class KVConfigurationProvider: Sendable {
     /// failure.
     ///
     /// This has no effect without `Options.subscriber`.
-    public func refuse(_ reason: String) async throws(KVClientError) {
-        try await reports?.refuses(reason)
+    public func reportFailure(_ reason: String) async throws(KVClientError) {
+        try await reports?.reportFailure(reason)
     }
 
     private func startWithout(_ error: KVClientError) throws(KVClientError) {
-        setCutOff(true)
-        if let path = options.copyPath, let pairs = ConfigurationCopy(path: path).read() {
+        setInterrupted(true)
+        if let path = options.cachePath, let pairs = ConfigurationCache(path: path).read() {
             update { $0.replace(with: pairs) }
             options.logger.warning(
                 "no endpoint is reachable; using the configuration from the cache file",
                 metadata: ["path": "\(path)", "error": "\(error)"])
-        } else if options.mayStartEmpty {
+        } else if options.allowsEmptyStart {
             options.logger.warning(
                 "no endpoint is reachable and there is no cache file; the configuration is empty",
                 metadata: ["error": "\(error)"])
@@ -173,31 +173,31 @@ public final class KVConfigurationProvider: Sendable {
 
     /// Modifies the configuration, and returns whether it changed.
     @discardableResult
-    func update(_ change: (inout StoredConfiguration) -> StoredConfiguration.Taken) -> Bool {
+    func update(_ change: (inout StoredConfiguration) -> StoredConfiguration.UpdateResult) -> Bool {
         let taken = state.withLock { state in
             let taken = change(&state.configuration)
-            if taken.isDifferent { state.tell() }
+            if taken.hasChanges { state.notifyWatchers() }
             return taken
         }
-        for slip in taken.slips { options.logger.warning("\(slip)") }
-        return taken.isDifferent
+        for error in taken.documentErrors { options.logger.warning("\(error)") }
+        return taken.hasChanges
     }
 
     /// Records whether the watch is interrupted, and returns the previous value.
     @discardableResult
-    func setCutOff(_ isCutOff: Bool) -> Bool {
+    func setInterrupted(_ isCutOff: Bool) -> Bool {
         state.withLock { state in
-            defer { state.isCutOff = isCutOff }
-            return state.isCutOff
+            defer { state.isInterrupted = isCutOff }
+            return state.isInterrupted
         }
     }
 
     /// Writes the cache file, if one is configured. A failure is only logged.
-    func keepCopy() {
-        guard let path = options.copyPath else { return }
-        do throws(ConfigurationCopy.Fault) {
-            try ConfigurationCopy(path: path).keep(
-                current.pairs(withSecrets: options.copiesSecrets))
+    func writeCache() {
+        guard let path = options.cachePath else { return }
+        do throws(ConfigurationCache.Fault) {
+            try ConfigurationCache(path: path).write(
+                current.pairs(withSecrets: options.cachesSecrets))
         } catch {
             options.logger.warning("cannot write the configuration's cache file: \(error)")
         }
@@ -225,7 +225,7 @@ extension KVConfigurationProvider: ConfigProvider {
         guard !options.expandsDocuments else {
             // The names of the files cannot be derived from the setting.
             let pairs =
-                if let instance = options.instance {
+                if let instance = options.subscriber {
                     try await client.range(.prefix(prefix), as: instance).kvs
                 } else {
                     try await client.state(of: .prefix(prefix)).pairs
@@ -237,7 +237,7 @@ extension KVConfigurationProvider: ConfigProvider {
         let keys = (0...key.components.count)
             .map { configuration.key(of: key.components.prefix($0)) }.filter { !$0.isEmpty }
         _ = configuration.replace(
-            with: try await client.values(of: keys.map { Array($0.utf8) }, as: options.instance))
+            with: try await client.values(of: keys.map { Array($0.utf8) }, as: options.subscriber))
         return try configuration.value(forKey: key, type: type)
     }
 

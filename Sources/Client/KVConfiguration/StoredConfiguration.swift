@@ -17,7 +17,7 @@ struct StoredConfiguration: Sendable {
         let value: [UInt8]
         let reading: Reading
         /// The parse error, if the previous valid document is used in place of this value.
-        let slip: String?
+        let parseError: String?
         /// Set if the key holds a file whose settings belong to the key's directory.
         let format: DocumentFormat?
         /// The last valid document under this key, which is the value unless that is broken.
@@ -40,25 +40,25 @@ struct StoredConfiguration: Sendable {
                     }
                 reading = document.map { .document($0) } ?? .plain
                 lastValid = document.map { Document(value: value, content: $0) }
-                slip = nil
+                parseError = nil
             } catch {
                 lastValid = former?.lastValid
                 if let former, replacesMap {
                     reading = former.reading
-                    slip = error.reason
+                    parseError = error.reason
                 } else {
                     reading = .broken(error.reason)
-                    slip = nil
+                    parseError = nil
                 }
             }
         }
     }
 
     /// The result of an update.
-    struct Taken {
-        var isDifferent = false
+    struct UpdateResult {
+        var hasChanges = false
         /// The errors of documents that were valid before this update.
-        var slips: [KVConfigurationError] = []
+        var documentErrors: [KVConfigurationError] = []
     }
 
     let providerName: String
@@ -82,50 +82,50 @@ struct StoredConfiguration: Sendable {
     // MARK: - Updates
 
     /// Replaces all entries.
-    mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> Taken {
+    mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
         let before = entries
         (entries, files) = ([:], [:])
-        var taken = Taken()
+        var taken = UpdateResult()
         for (key, value) in pairs {
             guard let name = name(of: key) else { continue }
             put(value, under: name, replacing: before[name], &taken)
         }
-        taken.isDifferent = entries != before
+        taken.hasChanges = entries != before
         return taken
     }
 
-    mutating func replace(with pairs: [Etcd.KeyValue]) -> Taken {
+    mutating func replace(with pairs: [Etcd.KeyValue]) -> UpdateResult {
         replace(with: pairs.map { ($0.keyText, Array($0.value)) })
     }
 
     /// Applies watch events.
-    mutating func apply(_ events: [Etcd.Event]) -> Taken {
-        var taken = Taken()
+    mutating func apply(_ events: [Etcd.Event]) -> UpdateResult {
+        var taken = UpdateResult()
         for event in events {
             guard let name = name(of: event.kv.keyText) else { continue }
             if event.type == .put {
                 put(Array(event.kv.value), under: name, replacing: entries[name], &taken)
             } else if entries.removeValue(forKey: name) != nil {
                 files[Self.directory(of: name)]?.remove(name)
-                taken.isDifferent = true
+                taken.hasChanges = true
             }
         }
         return taken
     }
 
     private mutating func put(
-        _ value: [UInt8], under name: String, replacing before: Entry?, _ taken: inout Taken
+        _ value: [UInt8], under name: String, replacing before: Entry?, _ taken: inout UpdateResult
     ) {
         let format = expandsDocuments ? DocumentFormat(fileName: name.utf8) : nil
         if format != nil { files[Self.directory(of: name), default: []].insert(name) }
         let entry = Entry(value, format: format, replacing: before)
         entries[name] = entry
         guard entry != before else { return }
-        taken.isDifferent = true
-        guard let slip = entry.slip else { return }
-        taken.slips.append(
+        taken.hasChanges = true
+        guard let error = entry.parseError else { return }
+        taken.documentErrors.append(
             KVConfigurationError(
-                place: prefix + name, cause: "\(slip); the previous version stays in use"))
+                place: prefix + name, cause: "\(error); the previous version stays in use"))
     }
 
     /// The key without the prefix.

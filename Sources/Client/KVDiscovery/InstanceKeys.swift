@@ -7,7 +7,7 @@ public struct InstanceKeys: Hashable, Sendable {
     public let prefix: String
 
     /// Creates a layout under a prefix, whose trailing slash is optional.
-    public init(folder: String = "/services/") {
+    public init(prefix folder: String = "/services/") {
         prefix = folder.isEmpty || folder.hasSuffix("/") ? folder : folder + "/"
     }
 
@@ -17,10 +17,10 @@ public struct InstanceKeys: Hashable, Sendable {
     }
 
     /// The key prefix of a service's instances that are in service.
-    public func folder(of service: String) -> String { "\(prefix)\(service)/" }
+    public func servicePrefix(of service: String) -> String { "\(prefix)\(service)/" }
 
     /// The key prefix of a service's instances that are out of service.
-    public func folderOutOfService(of service: String) -> String {
+    public func outOfServicePrefix(of service: String) -> String {
         "\(prefix)\(Self.outOfService)/\(service)/"
     }
 

@@ -24,7 +24,7 @@ package enum InstanceReader {
             service: place.service, id: place.id, host: "", port: 0)
         if start == UInt8(ascii: "{") {
             var record = InstanceRecord()
-            do throws(JSONReader.Fault) {
+            do throws(JSONReader.ParseError) {
                 try record.read(value, maxDepth: maxDepth)
             } catch {
                 throw Fault(reason: "\(error)")

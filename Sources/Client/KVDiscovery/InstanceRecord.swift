@@ -115,9 +115,9 @@ package struct InstanceRecord {
         instance.applied = applied
     }
 
-    mutating func read(_ bytes: [UInt8], maxDepth: Int) throws(JSONReader.Fault) {
+    mutating func read(_ bytes: [UInt8], maxDepth: Int) throws(JSONReader.ParseError) {
         var reader = JSONReader(bytes, maxDepth: maxDepth)
-        try reader.readObject { (reader, name) throws(JSONReader.Fault) in
+        try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
             guard try reader.kind() != .null else { return try reader.skipValue() }
             // Match names case-insensitively, like the Go programs that write most records.
             switch String(decoding: name, as: UTF8.self).lowercased() {
@@ -133,7 +133,7 @@ package struct InstanceRecord {
             case "usesnodeaddress": usesNodeAddress = try reader.readBool()
             case "enablestagoverride": enablesTagOverride = try reader.readBool()
             case "taggedendpoints":
-                try reader.readObject { (reader, tag) throws(JSONReader.Fault) in
+                try reader.readObject { (reader, tag) throws(JSONReader.ParseError) in
                     let endpoint = try reader.textsByName()
                     taggedAddresses[String(decoding: tag, as: UTF8.self)] = .init(
                         host: endpoint["host"] ?? "",
@@ -144,7 +144,7 @@ package struct InstanceRecord {
             case "metadata", "meta": metadata = try reader.textsByName()
             case "status": status = try reader.status()
             case "checks":
-                try reader.readArray { (reader) throws(JSONReader.Fault) in
+                try reader.readArray { (reader) throws(JSONReader.ParseError) in
                     checks.append(try reader.check())
                 }
             default: try reader.skipValue()
@@ -155,19 +155,19 @@ package struct InstanceRecord {
 }
 
 extension JSONReader {
-    fileprivate mutating func text() throws(Fault) -> String {
+    fileprivate mutating func text() throws(ParseError) -> String {
         String(decoding: try readString(), as: UTF8.self)
     }
 
     /// Reads a string, and tolerates the other types that foreign writers use for the property.
-    fileprivate mutating func textOrEmpty() throws(Fault) -> String {
+    fileprivate mutating func textOrEmpty() throws(ParseError) -> String {
         if try kind() == .string { return try text() }
         try skipValue()
         return ""
     }
 
     /// Reads a number, which may be quoted.
-    fileprivate mutating func count(upTo limit: Int) throws(Fault) -> Int {
+    fileprivate mutating func count(upTo limit: Int) throws(ParseError) -> Int {
         let start = offset
         let digits = try kind() == .string ? text() : String(decoding: readNumber(), as: UTF8.self)
         guard let number = Int(digits), (0...limit).contains(number) else {
@@ -176,28 +176,28 @@ extension JSONReader {
         return number
     }
 
-    fileprivate mutating func texts() throws(Fault) -> [String] {
+    fileprivate mutating func texts() throws(ParseError) -> [String] {
         var texts: [String] = []
-        try readArray { (reader) throws(Fault) in texts.append(try reader.text()) }
+        try readArray { (reader) throws(ParseError) in texts.append(try reader.text()) }
         return texts
     }
 
     /// Reads the string properties of an object. gRPC's metadata can have any type, so other values
     /// are skipped.
-    fileprivate mutating func textsByName() throws(Fault) -> [String: String] {
+    fileprivate mutating func textsByName() throws(ParseError) -> [String: String] {
         var texts: [String: String] = [:]
         guard try kind() == .object else {
             try skipValue()
             return texts
         }
-        try readObject { (reader, name) throws(Fault) in
+        try readObject { (reader, name) throws(ParseError) in
             guard try reader.kind() == .string else { return try reader.skipValue() }
             texts[String(decoding: name, as: UTF8.self)] = try reader.text()
         }
         return texts
     }
 
-    fileprivate mutating func status() throws(Fault) -> ServiceInstance.Status {
+    fileprivate mutating func status() throws(ParseError) -> ServiceInstance.Status {
         let start = offset
         let name = try text()
         guard let status = ServiceInstance.Status(rawValue: name) else {
@@ -206,9 +206,9 @@ extension JSONReader {
         return status
     }
 
-    fileprivate mutating func appliedOverride() throws(Fault) -> AppliedOverride {
+    fileprivate mutating func appliedOverride() throws(ParseError) -> AppliedOverride {
         var applied: AppliedOverride = AppliedOverride()
-        try readObject { (reader, name) throws(Fault) in
+        try readObject { (reader, name) throws(ParseError) in
             switch String(decoding: name, as: UTF8.self) {
             case "drain": applied.override.drainReason = try reader.text()
             case "weight": applied.override.weight = try reader.count(upTo: Int(Int32.max))
@@ -223,9 +223,9 @@ extension JSONReader {
         return applied
     }
 
-    fileprivate mutating func check() throws(Fault) -> ServiceInstance.Check {
+    fileprivate mutating func check() throws(ParseError) -> ServiceInstance.Check {
         var check = ServiceInstance.Check(name: "", status: .passing)
-        try readObject { (reader, name) throws(Fault) in
+        try readObject { (reader, name) throws(ParseError) in
             switch String(decoding: name, as: UTF8.self) {
             case "name": check.name = try reader.text()
             case "status": check.status = try reader.status()

@@ -9,7 +9,7 @@ public struct ServiceInstances: AsyncSequence, Sendable {
     fileprivate let client: KVClient
     fileprivate let service: String
     fileprivate let keys: InstanceKeys
-    fileprivate let copy: LastGoodCopy?
+    fileprivate let cache: InstanceCache?
 
     /// One consumer's position in the sequence.
     public struct Iterator: AsyncIteratorProtocol {
@@ -21,7 +21,7 @@ public struct ServiceInstances: AsyncSequence, Sendable {
                 bufferingPolicy: .bufferingNewest(1))
             let follower: ServiceFollower = ServiceFollower(
                 instances.client, service: instances.service, keys: instances.keys,
-                copy: instances.copy
+                cache: instances.cache
             ) { continuation.yield(.success($0)) }
             let following: Task<Void, Never> = Task {
                 if let error = await follower.run() { continuation.yield(.failure(error)) }
@@ -49,10 +49,10 @@ extension KVClient {
     ///   - keys: the layout of the instance keys.
     ///   - cachePath: a file that caches the last list, for startup while no endpoint is reachable.
     public func instances(
-        of service: String, keys: InstanceKeys = InstanceKeys(), copyPath: String? = nil
+        of service: String, keys: InstanceKeys = InstanceKeys(), cachePath: String? = nil
     ) -> ServiceInstances {
         ServiceInstances(
             client: self, service: service, keys: keys,
-            copy: copyPath.map { LastGoodCopy(path: $0, keys: keys) })
+            cache: cachePath.map { InstanceCache(path: $0, keys: keys) })
     }
 }

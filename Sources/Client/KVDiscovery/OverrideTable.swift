@@ -24,8 +24,8 @@ package struct OverrideTable: Sendable {
     }
 
     /// Applies an update of override keys. Malformed keys and values are skipped.
-    package mutating func take(_ notice: RangeNotice) {
-        switch notice {
+    package mutating func take(_ update: RangeUpdate) {
+        switch update {
         case .state(let pairs, _):
             services = [:]
             for pair in pairs { take(pair, isDeleted: false) }

@@ -4,7 +4,7 @@ import Synchronization
 /// A client-side load balancer that retries a failed request on another instance.
 public final class ServiceBalancer: Sendable {
     /// The balancer has no instance to send a request to.
-    public struct Unserved: Error, Sendable, CustomStringConvertible {
+    public struct NoInstanceAvailableError: Error, Sendable, CustomStringConvertible {
         /// The service's name.
         public let service: String
         /// A one-line message.
@@ -18,7 +18,7 @@ public final class ServiceBalancer: Sendable {
         /// The maximum number of passes over the instances.
         public var rounds = 3
         /// The delay after the first pass. It doubles after each further one.
-        public var firstPause = Duration.milliseconds(100)
+        public var initialBackoff = Duration.milliseconds(100)
 
         /// Creates a policy of three passes within a second.
         public init() {}
@@ -31,23 +31,23 @@ public final class ServiceBalancer: Sendable {
 
     /// Creates a balancer. It has no instances until `run` is called.
     public init(
-        _ service: String, _ client: KVClient, strategy: PickStrategy = .roundRobin,
-        keys: InstanceKeys = InstanceKeys(), copyPath: String? = nil, retries: Retries = Retries()
+        _ service: String, _ client: KVClient, strategy: LoadBalancingStrategy = .roundRobin,
+        keys: InstanceKeys = InstanceKeys(), cachePath: String? = nil, retries: Retries = Retries()
     ) {
         self.service = service
         self.retries = retries
-        instances = client.instances(of: service, keys: keys, copyPath: copyPath)
+        instances = client.instances(of: service, keys: keys, cachePath: cachePath)
         pool = Mutex(ServicePool(strategy))
     }
 
     /// A balancer that calls other zones only when no instance in the preferred one works.
     public convenience init(
         _ service: String, _ client: KVClient, preferring preference: ZonePreference?,
-        strategy: PickStrategy = .roundRobin, keys: InstanceKeys = InstanceKeys(),
-        copyPath: String? = nil, retries: Retries = Retries()
+        strategy: LoadBalancingStrategy = .roundRobin, keys: InstanceKeys = InstanceKeys(),
+        cachePath: String? = nil, retries: Retries = Retries()
     ) {
         self.init(
-            service, client, strategy: strategy, keys: keys, copyPath: copyPath, retries: retries)
+            service, client, strategy: strategy, keys: keys, cachePath: cachePath, retries: retries)
         pool.withLock { $0.zonePreference = preference }
     }
 
@@ -72,7 +72,7 @@ public final class ServiceBalancer: Sendable {
         key: String = "", retryIf isRetryable: (any Error) -> Bool,
         _ body: (ServiceInstance) async throws -> Value
     ) async throws -> Value {
-        var pause = retries.firstPause
+        var pause = retries.initialBackoff
         for round in 1... {
             var tried: Set<String> = []
             var lastError: (any Error)?
@@ -94,11 +94,13 @@ public final class ServiceBalancer: Sendable {
                     lastError = error
                 }
             }
-            guard round < retries.rounds else { throw lastError ?? Unserved(service: service) }
+            guard round < retries.rounds else {
+                throw lastError ?? NoInstanceAvailableError(service: service)
+            }
             // Add jitter, so that many callers do not retry at the same time.
             try await Task.sleep(for: pause * Double.random(in: 0.75...1.25))
             pause *= 2
         }
-        throw Unserved(service: service)
+        throw NoInstanceAvailableError(service: service)
     }
 }

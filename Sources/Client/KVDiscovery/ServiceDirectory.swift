@@ -56,8 +56,8 @@ public struct ServiceDirectory: Sendable {
     }
 
     /// Applies an update, and returns the names of the services that changed.
-    public mutating func take(_ notice: RangeNotice) -> Set<String> {
-        switch notice {
+    public mutating func take(_ update: RangeUpdate) -> Set<String> {
+        switch update {
         case .state(let pairs, _):
             let before = services
             services = [:]

@@ -10,7 +10,7 @@ struct ServiceFeed: Sendable {
     }
 
     private let service: String
-    private let copy: LastGoodCopy?
+    private let cache: InstanceCache?
     /// Nil until the first state arrives.
     private var records: ServiceDirectory?
     private let keys: InstanceKeys
@@ -18,24 +18,24 @@ struct ServiceFeed: Sendable {
     private var overrides: Overrides = .unknown
     /// The list that the reader received last.
     private var reported: [ServiceInstance]?
-    private var isReportedFromCopy: Bool = false
+    private var isReportedFromCache: Bool = false
 
-    init(service: String, keys: InstanceKeys, copy: LastGoodCopy?) {
+    init(service: String, keys: InstanceKeys, cache: InstanceCache?) {
         self.service = service
         self.keys = keys
-        self.copy = copy
+        self.cache = cache
         table = OverrideTable(keys: keys)
     }
 
     /// Applies an update of the instances. Returns the list to report, if there is a new one.
-    mutating func takeInstances(_ notice: RangeNotice) -> [ServiceInstance]? {
+    mutating func takeInstances(_ notice: RangeUpdate) -> [ServiceInstance]? {
         if case .state = notice { records = ServiceDirectory(keys: keys, appliesOverrides: false) }
         _ = records?.take(notice)
         return update(after: notice)
     }
 
     /// Applies an update of the overrides. Returns the list to report, if there is a new one.
-    mutating func takeOverrides(_ notice: RangeNotice) -> [ServiceInstance]? {
+    mutating func takeOverrides(_ notice: RangeUpdate) -> [ServiceInstance]? {
         if case .state = notice { overrides = .known }
         table.take(notice)
         return update(after: notice)
@@ -47,11 +47,11 @@ struct ServiceFeed: Sendable {
         return update()
     }
 
-    private mutating func update(after notice: RangeNotice) -> [ServiceInstance]? {
+    private mutating func update(after notice: RangeUpdate) -> [ServiceInstance]? {
         guard case .interrupted = notice else { return update() }
         guard reported == nil else { return nil }
-        reported = copy?.read()
-        isReportedFromCopy = reported != nil
+        reported = cache?.read()
+        isReportedFromCache = reported != nil
         return reported
     }
 
@@ -60,11 +60,11 @@ struct ServiceFeed: Sendable {
         let instances: [ServiceInstance] = records.instances(of: service)
             .map { overrides == .known ? $0.applying(table[service, $0.id]) : $0 }
             .filter(\.status.isInService)
-        guard instances != reported || isReportedFromCopy else { return nil }
+        guard instances != reported || isReportedFromCache else { return nil }
         reported = instances
-        isReportedFromCopy = false
+        isReportedFromCache = false
         // Discovery works without the cache file.
-        try? copy?.keep(instances)
+        try? cache?.write(instances)
         return instances
     }
 }

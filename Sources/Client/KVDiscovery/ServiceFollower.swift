@@ -9,14 +9,14 @@ actor ServiceFollower {
     private var feed: ServiceFeed
 
     init(
-        _ client: KVClient, service: String, keys: InstanceKeys, copy: LastGoodCopy?,
+        _ client: KVClient, service: String, keys: InstanceKeys, cache: InstanceCache?,
         report: @escaping @Sendable ([ServiceInstance]) -> Void
     ) {
         self.client = client
         self.service = service
         self.keys = keys
         self.report = report
-        feed = ServiceFeed(service: service, keys: keys, copy: copy)
+        feed = ServiceFeed(service: service, keys: keys, cache: cache)
     }
 
     /// Runs until the task is cancelled, or returns the error that ended a watch.
@@ -32,8 +32,8 @@ actor ServiceFollower {
 
     private func followInstances() async -> KVClientError? {
         do throws(KVClientError) {
-            for try await notice in client.follow(.prefix(keys.folder(of: service))) {
-                feed.takeInstances(notice).map(report)
+            for try await update in client.follow(.prefix(keys.servicePrefix(of: service))) {
+                feed.takeInstances(update).map(report)
             }
         } catch {
             return error
@@ -43,8 +43,8 @@ actor ServiceFollower {
 
     private func followOverrides() async -> KVClientError? {
         do throws(KVClientError) {
-            for try await notice in client.follow(.prefix(keys.overridesPrefix(of: service))) {
-                feed.takeOverrides(notice).map(report)
+            for try await update in client.follow(.prefix(keys.overridesPrefix(of: service))) {
+                feed.takeOverrides(update).map(report)
             }
         } catch {
             guard error.kind == .refused(.permissionDenied) else { return error }

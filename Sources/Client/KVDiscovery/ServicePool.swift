@@ -7,7 +7,7 @@ import KVClient
 #endif
 
 /// The algorithm that selects an instance.
-public enum PickStrategy: String, CaseIterable, Sendable {
+public enum LoadBalancingStrategy: String, CaseIterable, Sendable {
     /// Selects each instance in turn.
     case roundRobin = "round-robin"
     /// Selects an instance uniformly at random.
@@ -27,7 +27,7 @@ public struct ServicePool: Sendable {
     private struct Member {
         var instance: ServiceInstance
         var connections = 0
-        var breaker: Breaker
+        var breaker: CircuitBreaker
         /// The counter of smooth weighted round robin. It grows by the weight in each round, and
         /// shrinks when the member is selected.
         var credit = 0
@@ -38,23 +38,24 @@ public struct ServicePool: Sendable {
     }
 
     /// The algorithm that selects an instance.
-    public var strategy: PickStrategy
+    public var strategy: LoadBalancingStrategy
     /// Other zones are used only while every instance in this one is out of service, has weight 0,
     /// has an open breaker or was just tried. Nil treats all zones alike.
     public var zonePreference: ZonePreference?
-    private let limits: Breaker.Limits
+    private let limits: CircuitBreaker.Limits
     private var members: [Member] = []
     private var choices = 0
-    private var random: Scatter
+    private var random: SeededGenerator
 
     /// Creates an empty pool.
     public init(
-        _ strategy: PickStrategy = .roundRobin, breaker limits: Breaker.Limits = Breaker.Limits(),
+        _ strategy: LoadBalancingStrategy = .roundRobin,
+        breaker limits: CircuitBreaker.Limits = CircuitBreaker.Limits(),
         seed: UInt64 = .random(in: 0 ... .max)
     ) {
         self.strategy = strategy
         self.limits = limits
-        random = Scatter(seed: seed)
+        random = SeededGenerator(seed: seed)
     }
 
     /// Replaces the instances. Unchanged instances keep their connection count and circuit breaker.
@@ -63,7 +64,7 @@ public struct ServicePool: Sendable {
             members.map { ($0.instance.id, $0) }, uniquingKeysWith: { first, _ in first })
         members = instances.filter(\.status.isInService).map { instance in
             guard var member = before[instance.id], member.instance.address == instance.address
-            else { return Member(instance: instance, breaker: Breaker(limits)) }
+            else { return Member(instance: instance, breaker: CircuitBreaker(limits)) }
             member.instance = instance
             return member
         }
@@ -73,7 +74,7 @@ public struct ServicePool: Sendable {
     public var instances: [ServiceInstance] { members.map(\.instance) }
 
     /// An instance's connection count and circuit breaker state.
-    public func condition(of id: String) -> (connections: Int, breaker: Breaker.State)? {
+    public func condition(of id: String) -> (connections: Int, breaker: CircuitBreaker.State)? {
         members.first { $0.instance.id == id }.map { ($0.connections, $0.breaker.state) }
     }
 
@@ -124,7 +125,7 @@ public struct ServicePool: Sendable {
                 return load.0 == load.1 ? left.lastChoice < right.lastChoice : load.0 < load.1
             }
         case .consistentHash:
-            return candidates.max { claim(of: $0, on: key) < claim(of: $1, on: key) }
+            return candidates.max { score(of: $0, on: key) < score(of: $1, on: key) }
         }
     }
 
@@ -141,8 +142,8 @@ public struct ServicePool: Sendable {
     /// The score for rendezvous hashing, in which the highest score wins. Scores are independent,
     /// so a key moves only if its instance leaves or a new one scores higher. The weighting follows
     /// Schindelhauer and Schomaker.
-    private func claim(of index: Int, on key: String) -> Double {
-        let hash = TextHash.of(members[index].instance.id, key)
+    private func score(of index: Int, on key: String) -> Double {
+        let hash = StableHash.of(members[index].instance.id, key)
         let fraction = (Double(hash >> 11) + 0.5) / Double(1 << 53)
         return -Double(max(members[index].weight, 1)) / log(fraction)
     }

@@ -10,7 +10,7 @@ extension KVClient {
     ///   - rolloutsDenied: called if the client may not read rollouts, and so sees no staged values.
     /// - Returns: also the revision at which to read the stable values.
     package func stagedValues(
-        in keys: KeyRange, as instance: InstanceIdentity, revision: Int64,
+        in keys: KeyRange, as subscriber: Subscriber, revision: Int64,
         rolloutsDenied: (KVClientError) -> Void
     ) async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
         var request = Etcd.RangeRequest.keys(.prefix(ReservedKeys.rollouts))
@@ -23,18 +23,18 @@ extension KVClient {
             rolloutsDenied(error)
             return ([], revision)
         }
-        var view = InstanceView(instance, keys)
+        var view = SubscriberView(subscriber, keys)
         view.replaceRollouts(with: response.kvs)
         return (view.all(), revision > 0 ? revision : response.header.revision)
     }
 
     /// A whole range as a subscriber sees it at one revision, sorted by key.
     package func range(
-        _ keys: KeyRange, as instance: InstanceIdentity, revision: Int64 = 0,
+        _ keys: KeyRange, as subscriber: Subscriber, revision: Int64 = 0,
         rolloutsDenied: (KVClientError) -> Void = { _ in }
     ) async throws(KVClientError) -> Etcd.RangeResponse {
         let staged = try await stagedValues(
-            in: keys, as: instance, revision: revision, rolloutsDenied: rolloutsDenied)
+            in: keys, as: subscriber, revision: revision, rolloutsDenied: rolloutsDenied)
         var request = Etcd.RangeRequest.keys(keys)
         request.revision = staged.revision
         var response = try await range(request)

@@ -10,7 +10,7 @@ public struct Rollout: Equatable, Sendable {
     /// The hash salt for percentage targets. It is constant during a rollout.
     public var salt: String
     /// Whether one subscriber's failure stops the rollout for all.
-    public var stopsOnRefusal = true
+    public var stopsOnFailure = true
     /// Whether the staged values are still being written. No subscriber receives a draft.
     public var isDraft = false
     /// Why it was started. The promotion records this, unless it has a reason of its own.
@@ -70,8 +70,8 @@ public struct Rollout: Equatable, Sendable {
 
     /// The key of a subscriber's failure report. Without a subscriber, the common prefix of the
     /// rollout's reports.
-    public static func refusalKey(_ prefix: [UInt8], instance: String = "") -> [UInt8] {
-        refusals + prefix + Array("/\(instance)".utf8)
+    public static func failureKey(_ prefix: [UInt8], subscriber: String = "") -> [UInt8] {
+        refusals + prefix + Array("/\(subscriber)".utf8)
     }
 
     // MARK: - Encoding
@@ -81,7 +81,7 @@ public struct Rollout: Equatable, Sendable {
         var members: [(String, JSON)] = [
             ("to", .string(target.description)), ("salt", .string(salt)),
         ]
-        if !stopsOnRefusal { members.append(("goesOn", .bool(true))) }
+        if !stopsOnFailure { members.append(("goesOn", .bool(true))) }
         if isDraft { members.append(("isDraft", .bool(true))) }
         if !reason.isEmpty { members.append(("reason", .string(reason))) }
         return Array(JSON.object(members).text.utf8)
@@ -92,8 +92,8 @@ public struct Rollout: Equatable, Sendable {
         var (target, salt, goesOn, isDraft) = ("", "", false, false)
         var reason = ""
         var reader = JSONReader(value, maxDepth: 8)
-        do throws(JSONReader.Fault) {
-            try reader.readObject { (reader, name) throws(JSONReader.Fault) in
+        do throws(JSONReader.ParseError) {
+            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
                 switch String(decoding: name, as: UTF8.self) {
                 case "to": target = String(decoding: try reader.readString(), as: UTF8.self)
                 case "salt": salt = String(decoding: try reader.readString(), as: UTF8.self)
@@ -109,19 +109,19 @@ public struct Rollout: Equatable, Sendable {
         }
         guard let target = try? RolloutTarget(target) else { return nil }
         self.init(prefix: prefix, target: target, salt: salt)
-        (stopsOnRefusal, self.isDraft, self.reason) = (!goesOn, isDraft, reason)
+        (stopsOnFailure, self.isDraft, self.reason) = (!goesOn, isDraft, reason)
     }
 }
 
 /// The version of a rollout whose values were delivered to a subscriber.
-struct GivenRollout: Hashable, Sendable {
+struct DeliveredRollout: Hashable, Sendable {
     var prefix: [UInt8]
     /// The mod revision of the rollout's record.
     var revision: Int64
 }
 
 /// A subscriber's report that it cannot apply a rollout.
-public struct Refusal: Equatable, Sendable {
+public struct RolloutFailure: Equatable, Sendable {
     /// The mod revision of the rollout's record. The report does not affect a rollout that was
     /// changed since.
     public var rollout: Int64
@@ -137,8 +137,8 @@ public struct Refusal: Equatable, Sendable {
     public init?(stored value: [UInt8]) {
         var (rollout, reason) = (Int64(0), "")
         var reader = JSONReader(value, maxDepth: 8)
-        do throws(JSONReader.Fault) {
-            try reader.readObject { (reader, name) throws(JSONReader.Fault) in
+        do throws(JSONReader.ParseError) {
+            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
                 switch String(decoding: name, as: UTF8.self) {
                 case "rollout":
                     rollout = Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0

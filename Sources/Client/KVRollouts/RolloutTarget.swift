@@ -8,7 +8,7 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
     case labels([String: String])
 
     /// Parses `10%` or `region=eu,tier=canary`.
-    public init(_ text: String) throws(InstanceIdentity.Fault) {
+    public init(_ text: String) throws(Subscriber.Fault) {
         let text = text[...].trimmingSpaces
         if text.last == "%" {
             guard let share = Double(text.dropLast().trimmingSpaces), share > 0, share <= 100 else {
@@ -22,7 +22,7 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
         guard Double(text) == nil else {
             throw .init(description: "\"\(text)\" has no percent sign; write \(text)%")
         }
-        let labels = try InstanceIdentity.labels(text.split(separator: ",").map(String.init))
+        let labels = try Subscriber.labels(text.split(separator: ",").map(String.init))
         guard !labels.isEmpty else {
             throw .init(
                 description:
@@ -55,11 +55,11 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
     ///
     /// - Parameter salt: differs for each rollout, so that the canaries are not always the same
     ///   subscribers.
-    public func includes(_ instance: InstanceIdentity, salt: String) -> Bool {
+    public func includes(_ subscriber: Subscriber, salt: String) -> Bool {
         switch self {
         case .share(let share):
-            Double(TextHash.of(salt, instance.name) >> 11) / Double(1 << 53) * 100 < share
-        case .labels(let labels): labels.allSatisfy { instance.labels[$0.key] == $0.value }
+            Double(StableHash.of(salt, subscriber.name) >> 11) / Double(1 << 53) * 100 < share
+        case .labels(let labels): labels.allSatisfy { subscriber.labels[$0.key] == $0.value }
         }
     }
 }

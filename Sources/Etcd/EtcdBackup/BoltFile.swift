@@ -38,7 +38,7 @@ struct BoltFile {
         /// The free list page ID of a database that does not persist its free list, such as etcd's.
         static let noFreeList = UInt64.max
         /// Marks a count that does not fit into 16 bits and is stored after the page header.
-        static let countElsewhere = 0xFFFF
+        static let extendedCountMarker = 0xFFFF
         static let pageBytes = [512, 1_024, 2_048, 4_096, 8_192, 16_384, 32_768, 65_536]
     }
 
@@ -53,7 +53,7 @@ struct BoltFile {
     private let pageCount: UInt64
     private let root: UInt64
     /// A bitmap of the free and visited pages, which detects a page that is referenced twice.
-    private var taken: [UInt64]
+    private var claimedPages: [UInt64]
 
     /// Reads the meta pages and the free list.
     init(byteCount: Int, read: @escaping Read) throws(EtcdBackupError) {
@@ -67,8 +67,8 @@ struct BoltFile {
         guard !isTooLarge, expected <= byteCount else {
             throw .truncated(byteCount: byteCount, expected: isTooLarge ? .max : expected)
         }
-        taken = [UInt64](repeating: 0, count: Int(pageCount) / 64 + 1)
-        try take(0...1)
+        claimedPages = [UInt64](repeating: 0, count: Int(pageCount) / 64 + 1)
+        try claim(0...1)
         if meta.freeList != Layout.noFreeList { try readFreeList(meta.freeList) }
     }
 
@@ -188,7 +188,7 @@ struct BoltFile {
         guard overflow < pageCount - id else {
             throw .damaged(offset: offset, reason: "page \(id) extends beyond the last page")
         }
-        try take(id...id + overflow)
+        try claim(id...id + overflow)
         if overflow > 0 {
             let byteCount = (Int(overflow) + 1) * pageBytes
             guard byteCount <= Self.maximumNodeBytes else {
@@ -199,15 +199,15 @@ struct BoltFile {
         return try Page(bytes, offset: offset)
     }
 
-    private mutating func take(_ pages: ClosedRange<UInt64>) throws(EtcdBackupError) {
+    private mutating func claim(_ pages: ClosedRange<UInt64>) throws(EtcdBackupError) {
         for page in pages {
             let (word, bit) = (Int(page / 64), UInt64(1) << (page % 64))
-            guard taken[word] & bit == 0 else {
+            guard claimedPages[word] & bit == 0 else {
                 throw .damaged(
                     offset: Int(page) * pageBytes,
                     reason: "page \(page) is used twice, or is both free and in use")
             }
-            taken[word] |= bit
+            claimedPages[word] |= bit
         }
     }
 
@@ -217,7 +217,7 @@ struct BoltFile {
             throw page.damage("expected a free list page")
         }
         var (count, start) = (page.count, Layout.pageHeaderBytes)
-        if count == Layout.countElsewhere, page.bytes.count >= start + 8 {
+        if count == Layout.extendedCountMarker, page.bytes.count >= start + 8 {
             count = Int(clamping: page.bytes.integer(UInt64.self, at: start))
             start += 8
         }
@@ -229,7 +229,7 @@ struct BoltFile {
             guard free > 1, free < pageCount else {
                 throw page.damage("the free list has invalid page \(free) of \(pageCount)")
             }
-            try take(free...free)
+            try claim(free...free)
         }
     }
 
@@ -306,14 +306,14 @@ private struct Meta {
                 if offset == 0 { failure = error }
             }
         }
-        guard let found else { throw failure ?? .foreign }
+        guard let found else { throw failure ?? .notAnEtcdDatabase }
         return found
     }
 
     private init(_ bytes: [UInt8], offset: Int) throws(EtcdBackupError) {
         let start = BoltFile.Layout.pageHeaderBytes
         guard bytes.integer(UInt32.self, at: start) == BoltFile.Layout.magic else {
-            throw .foreign
+            throw .notAnEtcdDatabase
         }
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in bytes[start..<start + BoltFile.Layout.metaBytes - 8] {

@@ -42,7 +42,7 @@ public struct EtcdBackupSummary: Equatable, Sendable {
 /// Reads the files that `etcdctl snapshot save` writes.
 public enum EtcdBackup {
     /// Returns whether the first bytes of a file contain bbolt's magic number.
-    public static func isLikely(_ start: some Collection<UInt8>) -> Bool {
+    public static func hasMagicNumber(_ start: some Collection<UInt8>) -> Bool {
         let magic = start.dropFirst(BoltFile.Layout.pageHeaderBytes).prefix(4)
         return magic.reversed().reduce(0) { $0 << 8 | UInt32($1) } == BoltFile.Layout.magic
     }
@@ -71,7 +71,7 @@ public enum EtcdBackup {
             summary.hash = CRC32C.checksum(value, seed: summary.hash)
             switch Bucket(rawValue: String(decoding: bucket, as: UTF8.self)) {
             case .key:
-                let change = try Change(key, offset)
+                let change = try RevisionKey(key, offset)
                 summary.revision = max(summary.revision, change.revision)
                 if let item = try change.item(value, offset) { try take(item, offset) }
             case .lease: try take(try lease(value, offset), offset)
@@ -84,12 +84,13 @@ public enum EtcdBackup {
             case .meta:
                 // A compaction may have removed the newest changes, if they were deletions.
                 if compactions.contains(where: { key.elementsEqual($0.utf8) }) {
-                    summary.revision = max(summary.revision, try Change(value, offset).revision)
+                    summary.revision = max(
+                        summary.revision, try RevisionKey(value, offset).revision)
                 }
             case nil: break
             }
         }
-        guard buckets.contains(Bucket.key.rawValue) else { throw .foreign }
+        guard buckets.contains(Bucket.key.rawValue) else { throw .notAnEtcdDatabase }
         return summary
     }
 
@@ -122,7 +123,7 @@ public enum EtcdBackup {
 
 /// A key of etcd's `key` bucket: revision u64, "_", sub-revision u64 (both big-endian), and a
 /// trailing "t" for a deletion.
-private struct Change {
+private struct RevisionKey {
     private static let byteCount = 17
     private static let deletionMark = UInt8(ascii: "t")
 

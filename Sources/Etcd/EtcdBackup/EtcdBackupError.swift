@@ -1,7 +1,7 @@
 /// The reason that a file cannot be read as an etcd backup.
 public enum EtcdBackupError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The file is not a bbolt database of etcd.
-    case foreign
+    case notAnEtcdDatabase
     /// The bbolt format version is not 2.
     case unsupportedVersion(UInt32)
     /// The file is shorter than its meta page declares.
@@ -16,7 +16,7 @@ public enum EtcdBackupError: Error, Equatable, Sendable, CustomStringConvertible
     /// The error text, worded to follow the file name.
     public var description: String {
         switch self {
-        case .foreign: "is not an etcd database"
+        case .notAnEtcdDatabase: "is not an etcd database"
         case .unsupportedVersion(let version):
             "has bbolt format version \(version), but only version 2 is supported"
         case .truncated(let byteCount, let expected):

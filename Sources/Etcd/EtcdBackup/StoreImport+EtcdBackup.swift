@@ -28,6 +28,6 @@ extension StoreImport {
         if includingUsers, !summary.users.isEmpty || !summary.roles.isEmpty {
             try add(users: summary.users, roles: summary.roles, isEnabled: summary.isAuthEnabled)
         }
-        return releaseStrays()
+        return detachOrphanedKeys()
     }
 }

@@ -43,7 +43,7 @@ extension MessageName {
     /// - Throws: If the text is invalid or has more than `maxCount` messages.
     package func messages(
         inJSON text: [UInt8], maxCount: Int
-    ) throws(JSONReader.Fault) -> [[UInt8]] {
+    ) throws(JSONReader.ParseError) -> [[UInt8]] {
         var reader = JSONReader(text, maxDepth: EtcdJSON.maxJSONDepth)
         var messages: [[UInt8]] = []
         while !reader.isAtEnd() {

@@ -28,7 +28,7 @@ package final class FieldShape: Sendable {
     }
 
     /// The cardinality of a field.
-    package enum Rule: Sendable {
+    package enum Cardinality: Sendable {
         case single
         case list
         /// The field is encoded even if it is zero or empty.
@@ -40,15 +40,15 @@ package final class FieldShape: Sendable {
     package let number: UInt32
     package let name: String
     package let kind: Kind
-    package let rule: Rule
+    package let cardinality: Cardinality
     /// The quoted name followed by a colon.
     let label: [UInt8]
 
-    init(_ number: UInt32, _ name: String, _ kind: Kind, _ rule: Rule = .single) {
+    init(_ number: UInt32, _ name: String, _ kind: Kind, _ rule: Cardinality = .single) {
         self.number = number
         self.name = name
         self.kind = kind
-        self.rule = rule
+        self.cardinality = rule
         label = Array("\"\(name)\":".utf8)
     }
 
@@ -56,15 +56,17 @@ package final class FieldShape: Sendable {
     func isNamed(_ other: [UInt8]) -> Bool {
         if name.utf8.elementsEqual(other) { return true }
         var rest = other[...]
-        var isRaised = false
+        var isCapitalized = false
         for byte in name.utf8 {
             guard byte != UInt8(ascii: "_") else {
-                isRaised = true
+                isCapitalized = true
                 continue
             }
-            let isSmall = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
-            guard rest.popFirst() == (isRaised && isSmall ? byte - 32 : byte) else { return false }
-            isRaised = false
+            let isLowercase = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
+            guard rest.popFirst() == (isCapitalized && isLowercase ? byte - 32 : byte) else {
+                return false
+            }
+            isCapitalized = false
         }
         return rest.isEmpty
     }

@@ -5,29 +5,29 @@ extension MessageName {
     /// Reads a JSON object and appends its protobuf encoding.
     func read(
         from reader: inout JSONReader, to out: inout [UInt8]
-    ) throws(JSONReader.Fault) {
+    ) throws(JSONReader.ParseError) {
         let shape = shape
         /// A bit for each field that has been read.
         var seen: UInt64 = 0
         var choice: String?
-        try reader.readObject { reader, name throws(JSONReader.Fault) in
-            guard let place = shape.index(named: name) else {
+        try reader.readObject { reader, name throws(JSONReader.ParseError) in
+            guard let fieldIndex = shape.index(named: name) else {
                 // Some clients cannot encode an empty object and add a filler field. Numbers from
                 // 1,000 on are Martlet's additions to a message that is empty in etcd.
                 if shape.fields.allSatisfy({ $0.number >= 1_000 }) { return try reader.skipValue() }
                 throw reader.fault("\(shape.name) has no such field")
             }
-            let field = shape.fields[place]
+            let field = shape.fields[fieldIndex]
             if try reader.skipNull() { return }
             // A repeated property is ambiguous, so reject it.
-            guard seen & 1 << place == 0 else { throw reader.fault("the field occurs twice") }
-            seen |= 1 << place
-            if field.rule == .choice {
+            guard seen & 1 << fieldIndex == 0 else { throw reader.fault("the field occurs twice") }
+            seen |= 1 << fieldIndex
+            if field.cardinality == .choice {
                 if let choice { throw reader.fault("the field cannot be combined with \(choice)") }
                 choice = field.name
             }
-            guard field.rule == .list else { return try field.read(from: &reader, to: &out) }
-            try reader.readArray { reader throws(JSONReader.Fault) in
+            guard field.cardinality == .list else { return try field.read(from: &reader, to: &out) }
+            try reader.readArray { reader throws(JSONReader.ParseError) in
                 try field.read(from: &reader, to: &out)
             }
         }
@@ -38,7 +38,7 @@ extension FieldShape {
     /// Reads one value and appends the field.
     fileprivate func read(
         from reader: inout JSONReader, to out: inout [UInt8]
-    ) throws(JSONReader.Fault) {
+    ) throws(JSONReader.ParseError) {
         switch kind {
         case .message(let name):
             let message = WireWriter.beginMessage(number, to: &out)
@@ -60,19 +60,19 @@ extension FieldShape {
     }
 
     private func append(_ value: [UInt8], to out: inout [UInt8]) {
-        guard rule != .single || !value.isEmpty else { return }
+        guard cardinality != .single || !value.isEmpty else { return }
         WireWriter.appendPresentBytes(number, value[...], to: &out)
     }
 
     private func append(_ value: UInt64, to out: inout [UInt8]) {
-        guard rule != .single || value != 0 else { return }
+        guard cardinality != .single || value != 0 else { return }
         WireWriter.appendPresentUInt64(number, value, to: &out)
     }
 }
 
 extension JSONReader {
     /// Returns the offset of the next value.
-    fileprivate mutating func startOfValue() throws(Fault) -> Int {
+    fileprivate mutating func startOfValue() throws(ParseError) -> Int {
         _ = try kind()
         return offset
     }
@@ -80,7 +80,7 @@ extension JSONReader {
     /// Reads an integer from a JSON number or from a string that contains one.
     fileprivate mutating func readInteger<Value: FixedWidthInteger>(
         _ type: Value.Type
-    ) throws(Fault) -> Value {
+    ) throws(ParseError) -> Value {
         let start = try startOfValue()
         let isString = try kind() == .string
         let number = DecimalNumber(isString ? try readString()[...] : try readNumber())
@@ -92,7 +92,7 @@ extension JSONReader {
 
     /// Reads an enum value by name or number. Unknown numbers are accepted; the request handler
     /// validates them.
-    fileprivate mutating func readEnumeration(_ names: [String]) throws(Fault) -> UInt64 {
+    fileprivate mutating func readEnumeration(_ names: [String]) throws(ParseError) -> UInt64 {
         guard try kind() == .string else {
             return UInt64(bitPattern: Int64(try readInteger(Int32.self)))
         }

@@ -20,7 +20,7 @@ struct MessageWriter {
         guard depth > 0 else { throw .nestedTooDeeply }
         var reader = WireReader(bytes)
         while let tag = try reader.nextTag() {
-            guard let place = try place(of: tag.fieldNumber) else {
+            guard let place = try index(of: tag.fieldNumber) else {
                 try reader.skip(tag)
                 continue
             }
@@ -28,7 +28,7 @@ struct MessageWriter {
             case .bytes, .string, .message:
                 try append(try reader.readBytes(tag), at: place, to: &out)
             case .bool, .int64, .uint64, .uint32, .enumeration:
-                guard fields[place].rule == .list, tag.wireType == .lengthDelimited else {
+                guard fields[place].cardinality == .list, tag.wireType == .lengthDelimited else {
                     try append(try reader.readUInt64(tag), at: place, to: &out)
                     continue
                 }
@@ -43,7 +43,7 @@ struct MessageWriter {
     mutating func beginMessage(
         _ number: UInt32, to out: inout [UInt8]
     ) throws(WireError) -> MessageWriter? {
-        guard let place = try place(of: number), case .message(let name) = fields[place].kind else {
+        guard let place = try index(of: number), case .message(let name) = fields[place].kind else {
             return nil
         }
         try begin(place, to: &out)
@@ -58,58 +58,58 @@ struct MessageWriter {
     }
 
     private func endList(to out: inout [UInt8]) {
-        if let last, fields[last].rule == .list { out.append(UInt8(ascii: "]")) }
+        if let last, fields[last].cardinality == .list { out.append(UInt8(ascii: "]")) }
     }
 
     /// Returns the index of the field with this number, or nil if the table does not have it.
-    private func place(of number: UInt32) throws(WireError) -> Int? {
-        var place = last ?? 0
-        while place < fields.count, fields[place].number < number { place += 1 }
-        if place < fields.count, fields[place].number == number { return place }
-        if fields[..<place].contains(where: { $0.number == number }) {
+    private func index(of number: UInt32) throws(WireError) -> Int? {
+        var fieldIndex = last ?? 0
+        while fieldIndex < fields.count, fields[fieldIndex].number < number { fieldIndex += 1 }
+        if fieldIndex < fields.count, fields[fieldIndex].number == number { return fieldIndex }
+        if fields[..<fieldIndex].contains(where: { $0.number == number }) {
             throw .outOfOrder(fieldNumber: number)
         }
         return nil
     }
 
     /// Writes the separator and property name that precede a value.
-    private mutating func begin(_ place: Int, to out: inout [UInt8]) throws(WireError) {
-        let field = fields[place]
-        guard place != last else {
-            guard field.rule == .list else { throw .outOfOrder(fieldNumber: field.number) }
+    private mutating func begin(_ fieldIndex: Int, to out: inout [UInt8]) throws(WireError) {
+        let field = fields[fieldIndex]
+        guard fieldIndex != last else {
+            guard field.cardinality == .list else { throw .outOfOrder(fieldNumber: field.number) }
             out.append(UInt8(ascii: ","))
             return
         }
-        if field.rule == .choice {
+        if field.cardinality == .choice {
             guard !hasChoice else { throw .outOfOrder(fieldNumber: field.number) }
             hasChoice = true
         }
         endList(to: &out)
         out.append(last == nil ? UInt8(ascii: "{") : UInt8(ascii: ","))
         out.append(contentsOf: field.label)
-        if field.rule == .list { out.append(UInt8(ascii: "[")) }
-        last = place
+        if field.cardinality == .list { out.append(UInt8(ascii: "[")) }
+        last = fieldIndex
     }
 
     /// Omits an empty value. Throws if it would override a value that was already written.
-    private func leaveOut(_ place: Int) throws(WireError) {
-        if place == last { throw .outOfOrder(fieldNumber: fields[place].number) }
+    private func omit(_ fieldIndex: Int) throws(WireError) {
+        if fieldIndex == last { throw .outOfOrder(fieldNumber: fields[fieldIndex].number) }
     }
 
     // MARK: - Values
 
     private mutating func append(
-        _ value: ArraySlice<UInt8>, at place: Int, to out: inout [UInt8]
+        _ value: ArraySlice<UInt8>, at fieldIndex: Int, to out: inout [UInt8]
     ) throws(WireError) {
-        let field = fields[place]
+        let field = fields[fieldIndex]
         if case .message(let name) = field.kind {
-            try begin(place, to: &out)
+            try begin(fieldIndex, to: &out)
             var writer = MessageWriter(name, depth: depth - 1)
             try writer.append(value, to: &out)
             return writer.end(to: &out)
         }
-        guard !value.isEmpty || field.rule != .single else { return try leaveOut(place) }
-        try begin(place, to: &out)
+        guard !value.isEmpty || field.cardinality != .single else { return try omit(fieldIndex) }
+        try begin(fieldIndex, to: &out)
         if case .string = field.kind {
             // JSON must be valid UTF-8, so replace invalid sequences.
             JSON.appendQuoted(String(decoding: value, as: UTF8.self).utf8, to: &out)
@@ -121,11 +121,11 @@ struct MessageWriter {
     }
 
     private mutating func append(
-        _ value: UInt64, at place: Int, to out: inout [UInt8]
+        _ value: UInt64, at fieldIndex: Int, to out: inout [UInt8]
     ) throws(WireError) {
-        let field = fields[place]
-        guard value != 0 || field.rule != .single else { return try leaveOut(place) }
-        try begin(place, to: &out)
+        let field = fields[fieldIndex]
+        guard value != 0 || field.cardinality != .single else { return try omit(fieldIndex) }
+        try begin(fieldIndex, to: &out)
         switch field.kind {
         case .bool: out.append(contentsOf: (value == 0 ? "false" : "true").utf8)
         // Quote 64-bit integers, because parsers that use floating point would round them.

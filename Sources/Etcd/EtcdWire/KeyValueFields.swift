@@ -57,8 +57,8 @@ extension WireWriter {
     ) {
         let size = keyValueSize(keyCount: key.count, valueCount: value.count, numbers)
         let total = presentBytesSize(UInt32(field), count: size)
-        FieldRoom.append(byteCount: total, to: &out) { room in
-            room.writeKeyValue(field, size: size, key: key, value: value, numbers)
+        FieldBuffer.append(byteCount: total, to: &out) { buffer in
+            buffer.writeKeyValue(field, size: size, key: key, value: value, numbers)
         }
     }
 
@@ -75,7 +75,7 @@ extension WireWriter {
     }
 }
 
-extension FieldRoom {
+extension FieldBuffer {
     /// Writes a `mvccpb.KeyValue` of this size as the given field.
     @inline(__always)
     mutating func writeKeyValue(

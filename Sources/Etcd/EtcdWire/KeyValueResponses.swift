@@ -61,10 +61,10 @@ public enum RangeResponse {
             header.fieldSize + WireWriter.presentBytesSize(2, count: size)
             + tailSize(more: false, count: 1)
         var out: [UInt8] = []
-        FieldRoom.append(byteCount: total, to: &out) { room in
-            header.writeField(to: &room)
-            room.writeKeyValue(2, size: size, key: key, value: value, numbers)
-            room.write(4, Int64(1))
+        FieldBuffer.append(byteCount: total, to: &out) { buffer in
+            header.writeField(to: &buffer)
+            buffer.writeKeyValue(2, size: size, key: key, value: value, numbers)
+            buffer.write(4, Int64(1))
         }
         return out
     }

@@ -28,10 +28,10 @@ public enum LeaseKeepAliveResponse {
     ) {
         let size =
             header.fieldSize + WireWriter.int64Size(2, id) + WireWriter.int64Size(3, ttl)
-        FieldRoom.append(byteCount: size, to: &out) { room in
-            header.writeField(to: &room)
-            room.write(2, id)
-            room.write(3, ttl)
+        FieldBuffer.append(byteCount: size, to: &out) { buffer in
+            header.writeField(to: &buffer)
+            buffer.write(2, id)
+            buffer.write(3, ttl)
         }
     }
 }

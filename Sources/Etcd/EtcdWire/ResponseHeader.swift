@@ -30,9 +30,9 @@ public struct ResponseHeader: Equatable, Sendable {
             encodedSize = encoded.count
         }
 
-        fileprivate func write(to room: inout FieldRoom) {
+        fileprivate func write(to buffer: inout FieldBuffer) {
             withUnsafeBytes(of: fields) {
-                room.write(encoded: UnsafeRawBufferPointer(rebasing: $0[..<encodedSize]))
+                buffer.write(encoded: UnsafeRawBufferPointer(rebasing: $0[..<encodedSize]))
             }
         }
     }
@@ -75,15 +75,15 @@ public struct ResponseHeader: Equatable, Sendable {
     /// Appends the header as field 1, its number in every response. It uses a single append,
     /// because appending 40 bytes one by one took 1,560 instructions, a twentieth of a whole put.
     public func appendField(to out: inout [UInt8]) {
-        FieldRoom.append(byteCount: fieldSize, to: &out) { room in writeField(to: &room) }
+        FieldBuffer.append(byteCount: fieldSize, to: &out) { buffer in writeField(to: &buffer) }
     }
 
     /// Writes the header as field 1 of a response that is encoded in a single append.
     @inline(__always)
-    func writeField(to room: inout FieldRoom) {
-        room.writeHead(1, size: encodedSize)
-        identity.write(to: &room)
-        room.write(3, revision)
-        room.write(4, raftTerm)
+    func writeField(to buffer: inout FieldBuffer) {
+        buffer.writeHead(1, size: encodedSize)
+        identity.write(to: &buffer)
+        buffer.write(3, revision)
+        buffer.write(4, raftTerm)
     }
 }

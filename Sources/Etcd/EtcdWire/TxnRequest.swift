@@ -245,7 +245,7 @@ public struct TxnRequest: Equatable, Sendable {
     public static let maximumElementCount = 65_536
 
     /// The initial capacity of the `success` list.
-    private static let usualOperations = 4
+    private static let initialOperationCapacity = 4
 
     /// The nesting depth and element count that remain during decoding.
     struct Budget {
@@ -301,7 +301,7 @@ public struct TxnRequest: Equatable, Sendable {
                 compare.append(try Compare(decoding: try reader.readBytes(tag)))
             case 2:
                 try budget.takeElement()
-                if success.isEmpty { success.reserveCapacity(Self.usualOperations) }
+                if success.isEmpty { success.reserveCapacity(Self.initialOperationCapacity) }
                 success.append(try Self.operation(&reader, tag, &budget))
             case 3:
                 try budget.takeElement()

@@ -48,7 +48,7 @@ public struct ValueCheckResponse {
     public init(header: [UInt8]) { message = header }
 
     /// Records the result for the next value: the reason for its rejection, or nil if it is valid.
-    public mutating func add(_ pair: ValueCheckRequest.Pair, refusedBecause reason: String?) {
+    public mutating func add(_ pair: ValueCheckRequest.Pair, rejectionReason reason: String?) {
         checkedCount += 1
         guard let reason else { return }
         let open = WireWriter.beginMessage(2, to: &message)

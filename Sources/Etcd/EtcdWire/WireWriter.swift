@@ -32,24 +32,24 @@ public enum WireWriter {
     /// uniqueness and capacity.
     @usableFromInline
     static func appendLongVarint(_ value: UInt64, to out: inout [UInt8]) {
-        withUnsafeTemporaryAllocation(byteCount: 10, alignment: 1) { room in
-            let end = store(value, in: room, at: 0)
-            out.append(contentsOf: UnsafeRawBufferPointer(rebasing: room[..<end]))
+        withUnsafeTemporaryAllocation(byteCount: 10, alignment: 1) { buffer in
+            let end = store(value, in: buffer, at: 0)
+            out.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<end]))
         }
     }
 
     /// Stores a varint at `start`, where ten bytes must be available. Returns its end offset.
     static func store(
-        _ value: UInt64, in room: UnsafeMutableRawBufferPointer, at start: Int
+        _ value: UInt64, in buffer: UnsafeMutableRawBufferPointer, at start: Int
     ) -> Int {
         var rest = value
         var end = start
         while rest >= 0x80 {
-            room[end] = UInt8(truncatingIfNeeded: rest) | 0x80
+            buffer[end] = UInt8(truncatingIfNeeded: rest) | 0x80
             rest >>= 7
             end += 1
         }
-        room[end] = UInt8(truncatingIfNeeded: rest)
+        buffer[end] = UInt8(truncatingIfNeeded: rest)
         return end + 1
     }
 

@@ -53,7 +53,7 @@ final class AuditFormatter {
         write(entry.index, after: ",\"index\":")
         write(bytes: ending)
         let whole = UnsafeRawBufferPointer(rebasing: line[..<length])
-        ByteRoom.append(byteCount: whole.count, to: &out) { $0.write(whole) }
+        ByteWriter.append(byteCount: whole.count, to: &out) { $0.write(whole) }
     }
 
     private func writeOpening(_ envelope: borrowing Envelope) {

@@ -31,10 +31,10 @@ extension AuditedEntry {
         case .put: return ("put", [])
         case .deleteRange: return ("del", [])
         case .txn: return ("txn", [])
-        case .provisional, .will:
+        case .confirmedCommit, .will:
             let change = try? LeaseTransaction(decoding: envelope.body)
             let name =
-                envelope.kind == .provisional
+                envelope.kind == .confirmedCommit
                 ? "txn to confirm" : change?.transaction == nil ? "confirm" : "last will"
             return (name, [("lease", .string(String(change?.lease ?? 0, radix: 16)))])
         case .purge:
@@ -69,7 +69,7 @@ extension AuditedEntry {
         case .auth:
             return AuthEntry.decode(envelope.body)?.change.request ?? ("auth", [])
         case .noop, .leaseGrant, .leaseCheckpoint, .memberAttributes, .clusterVersion,
-            .memberReport, .forget:
+            .memberReport, .historyExpiry:
             preconditionFailure("entries of kind \(envelope.kind) are not audited")
         }
     }

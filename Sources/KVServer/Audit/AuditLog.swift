@@ -14,18 +14,18 @@ final class AuditLog {
     struct Settings: Sendable {
         var path: String
         var maxBytes = 100_000_000
-        var maxFullFiles = 5
+        var maxRotatedFiles = 5
     }
 
     /// The maximum size of the write backlog. Further lines are dropped.
-    private static let maxWaitingBytes = 32 << 20
+    private static let maxBacklogBytes = 32 << 20
     /// Lines are batched up to this size or age. Waking the thread on each turn of the loop would
     /// cost more than formatting them.
     private static let batchBytes: Int = 64 << 10
     private static let batchDelay: TimeAmount = .milliseconds(10)
-    private static let usualLineBytes: Int = 200
+    private static let typicalLineBytes: Int = 200
     /// How much of the file's tail is read to find the last line. It exceeds the longest line.
-    private static let endBytes = 1 << 20
+    private static let tailBytes = 1 << 20
 
     /// The writer thread's state.
     private struct Writer {
@@ -37,7 +37,7 @@ final class AuditLog {
 
     private final class Backlog: Sendable {
         let bytes = Atomic(0)
-        let leftOut = Atomic(0)
+        let droppedLines = Atomic(0)
     }
 
     /// The lines of consecutive changes.
@@ -57,7 +57,7 @@ final class AuditLog {
         Writer(
             file: RotatedFile(
                 path: settings.path, maxBytes: settings.maxBytes,
-                maxFullFiles: settings.maxFullFiles))
+                maxRotatedFiles: settings.maxRotatedFiles))
     } finish: {
         $0.file.close()
     }
@@ -74,14 +74,14 @@ final class AuditLog {
     }
 
     func add(_ entries: [AuditedEntry]) {
-        guard backlog.bytes.load(ordering: .relaxed) < Self.maxWaitingBytes else {
-            backlog.leftOut.add(entries.count, ordering: .relaxed)
+        guard backlog.bytes.load(ordering: .relaxed) < Self.maxBacklogBytes else {
+            backlog.droppedLines.add(entries.count, ordering: .relaxed)
             return
         }
         var batch = takeBatch()
         if batch.lines.isEmpty {
-            batch.bytes.reserveCapacity(Self.batchBytes + entries.count * Self.usualLineBytes)
-            batch.lines.reserveCapacity(batch.bytes.capacity / Self.usualLineBytes * 2)
+            batch.bytes.reserveCapacity(Self.batchBytes + entries.count * Self.typicalLineBytes)
+            batch.lines.reserveCapacity(batch.bytes.capacity / Self.typicalLineBytes * 2)
         }
         for entry in entries {
             batch.lines.append((entry.index, batch.bytes.count))
@@ -117,7 +117,7 @@ final class AuditLog {
         hasThread = true
         thread.submit { [cluster, logger, backlog] writer in
             defer { backlog.bytes.subtract(byteCount, ordering: .relaxed) }
-            var lost = backlog.leftOut.exchange(0, ordering: .relaxed)
+            var lost = backlog.droppedLines.exchange(0, ordering: .relaxed)
             do throws(RotatedFile.Failure) {
                 try Self.write(batch, of: cluster, to: &writer)
             } catch {
@@ -163,7 +163,7 @@ final class AuditLog {
         of cluster: String, in file: inout RotatedFile
     ) throws(RotatedFile.Failure) -> UInt64 {
         // Text after the last newline is a partial line left by a power failure.
-        let lines = try file.end(maxBytes: endBytes).split(
+        let lines = try file.tail(maxBytes: tailBytes).split(
             separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false
         ).dropLast()
         return lines.last.flatMap { AuditLine.index(in: $0, of: cluster) } ?? 0
@@ -172,10 +172,10 @@ final class AuditLog {
 
 extension AuditLog.Settings {
     /// Returns nil if the audit log is disabled.
-    init?(_ settings: GivenSettings, dataDirectory: String) throws(StartupError) {
-        path = settings.given("audit-file")?.text ?? "\(dataDirectory)/audit.jsonl"
+    init?(_ settings: RawSettings, dataDirectory: String) throws(StartupError) {
+        path = settings.explicitValue("audit-file")?.text ?? "\(dataDirectory)/audit.jsonl"
         guard path != "none" else { return nil }
         maxBytes = Int(try settings.number("audit-file-bytes", in: 1_000_000...1_000_000_000_000))
-        maxFullFiles = Int(try settings.number("audit-files", in: 0...1_000))
+        maxRotatedFiles = Int(try settings.number("audit-files", in: 0...1_000))
     }
 }

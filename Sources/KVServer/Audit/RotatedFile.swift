@@ -17,15 +17,15 @@ struct RotatedFile {
     /// The file is rotated before an append would take it past this size.
     let maxBytes: Int
     /// The number of rotated files to retain.
-    let maxFullFiles: Int
+    let maxRotatedFiles: Int
     private var descriptor: Int32 = -1
     /// The open file's length after the last `append`. A complete line ends at this offset.
     private var writtenLength: Int = 0
 
-    init(path: String, maxBytes: Int, maxFullFiles: Int) {
+    init(path: String, maxBytes: Int, maxRotatedFiles: Int) {
         self.path = path
         self.maxBytes = maxBytes
-        self.maxFullFiles = maxFullFiles
+        self.maxRotatedFiles = maxRotatedFiles
     }
 
     /// Appends complete, newline-terminated lines.
@@ -36,9 +36,9 @@ struct RotatedFile {
             byteCount = try open()
         }
         // A power failure may have left the last line without a newline.
-        let endsWell =
+        let endsWithNewline =
             byteCount == 0 || byteCount == writtenLength || lastBytes(1) == [UInt8(ascii: "\n")]
-        var rest = (endsWell ? lines : [UInt8(ascii: "\n")] + lines)[...]
+        var rest = (endsWithNewline ? lines : [UInt8(ascii: "\n")] + lines)[...]
         let length = byteCount + rest.count
         while !rest.isEmpty {
             let written = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
@@ -55,9 +55,9 @@ struct RotatedFile {
     }
 
     /// Returns the last bytes written, from `PATH.1` if the current file is still empty.
-    mutating func end(maxBytes: Int) throws(Failure) -> [UInt8] {
+    mutating func tail(maxBytes: Int) throws(Failure) -> [UInt8] {
         if try open() > 0 { return lastBytes(maxBytes) }
-        var full = RotatedFile(path: "\(path).1", maxBytes: 0, maxFullFiles: 0)
+        var full = RotatedFile(path: "\(path).1", maxBytes: 0, maxRotatedFiles: 0)
         guard access(full.path, F_OK) == 0, try full.open() > 0 else { return [] }
         defer { full.close() }
         return full.lastBytes(maxBytes)
@@ -71,9 +71,9 @@ struct RotatedFile {
     /// Opens the file at `path` and returns its length. The file is reopened if another process has
     /// moved or removed it.
     private mutating func open() throws(Failure) -> Int {
-        var (opened, there) = (stat(), stat())
-        if descriptor >= 0, fstat(descriptor, &opened) == 0, stat(path, &there) == 0,
-            (opened.st_dev, opened.st_ino) == (there.st_dev, there.st_ino)
+        var (opened, atPath) = (stat(), stat())
+        if descriptor >= 0, fstat(descriptor, &opened) == 0, stat(path, &atPath) == 0,
+            (opened.st_dev, opened.st_ino) == (atPath.st_dev, atPath.st_ino)
         {
             return Int(opened.st_size)
         }
@@ -96,11 +96,11 @@ struct RotatedFile {
 
     private mutating func rotate() throws(Failure) {
         close()
-        guard maxFullFiles > 0 else {
+        guard maxRotatedFiles > 0 else {
             guard unlink(path) == 0 else { throw Failure("unlink", path) }
             return
         }
-        for number in stride(from: maxFullFiles - 1, through: 0, by: -1) {
+        for number in stride(from: maxRotatedFiles - 1, through: 0, by: -1) {
             let name = number == 0 ? path : "\(path).\(number)"
             guard rename(name, "\(path).\(number + 1)") == 0 || errno == ENOENT else {
                 throw Failure("rename", name)

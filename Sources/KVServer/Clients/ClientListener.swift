@@ -21,7 +21,7 @@ final class ClientListener {
     private var servers: [SocketListener] = []
 
     init(
-        replica: ReplicaLoop, host: HostWatch, journal: CallJournal, metrics: MemberMetrics,
+        replica: ReplicaLoop, host: HostMonitor, journal: RequestObserver, metrics: MemberMetrics,
         configuration: ServerConfiguration, openFiles: OpenFiles, security: ListenerSecurity?,
         loop: SocketLoop, logger: Logger
     ) {
@@ -33,8 +33,8 @@ final class ClientListener {
         limits.maximumMessageBytes = configuration.maxRequestBytes + Self.messageOverheadBytes
         self.limits = limits
         let service = EtcdService(
-            replica: replica, host: host, journal: journal, configuration: configuration,
-            limits: limits, logger: logger)
+            replica: replica, host: host, requestObserver: journal, configuration: configuration,
+            rateLimiter: limits, logger: logger)
         self.service = service
         gateway = Gateway(
             service: service, maxMessageBytes: limits.maximumMessageBytes,
@@ -54,7 +54,7 @@ final class ClientListener {
             logger: logger)
         if configuration.servesJSON {
             gateway.register(at: router)
-            PageEndpoints(replica: replica).register(at: router)
+            WebUIEndpoints(replica: replica).register(at: router)
         }
         replica.outlets = ReplicaLoop.Outlets(
             leaderChanged: { service.leaderChanged($0) }, turnEnded: { service.turnEnded() })

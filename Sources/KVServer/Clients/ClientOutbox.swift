@@ -9,14 +9,14 @@ final class ClientOutbox {
     static let detailTrailer = "martlet-detail"
 
     private let nodeName: String
-    let journal: CallJournal
+    let requestObserver: RequestObserver
     @exclusivity(unchecked) private var sessions: [ClientSession] = []
     /// Swapped with `sessions` during `send`, to reuse both buffers.
     @exclusivity(unchecked) private var spare: [ClientSession] = []
 
-    init(nodeName: String, journal: CallJournal) {
+    init(nodeName: String, requestObserver: RequestObserver) {
         self.nodeName = nodeName
-        self.journal = journal
+        self.requestObserver = requestObserver
     }
 
     /// Marks the session to be flushed at the end of this turn.
@@ -39,31 +39,32 @@ final class ClientOutbox {
     }
 
     /// Ends a stream with an error and records the outcome.
-    func refuse(
+    func reject(
         _ stream: StreamID, _ failure: RequestFailure, on connection: any ClientConnection
     ) {
-        note(stream, failure.loggedStatus, detail: failure.detail, on: connection)
-        tell(stream, failure, on: connection)
+        recordOutcome(stream, failure.loggedStatus, detail: failure.detail, on: connection)
+        sendError(stream, failure, on: connection)
     }
 
     /// Ends a stream after its queued output and records the outcome.
     func finish(_ stream: StreamID, _ status: GRPCStatus, on connection: any ClientConnection) {
-        note(stream, status, on: connection)
+        recordOutcome(stream, status, on: connection)
         connection.finish(stream, status)
     }
 
-    private func note(
+    private func recordOutcome(
         _ stream: StreamID, _ status: GRPCStatus, detail: String = "",
         on connection: any ClientConnection
     ) {
         // A closed stream was already recorded when its client cancelled it.
         guard let tag = connection.tag(of: stream) else { return }
-        journal.ended(StreamTag(bits: tag).method, status, detail: detail, stream, on: connection)
+        requestObserver.ended(
+            StreamTag(bits: tag).method, status, detail: detail, stream, on: connection)
     }
 
     /// Ends a stream with an error. Clients match the status text literally, so the member, cause
     /// and remedy go in a separate trailer.
-    func tell(
+    func sendError(
         _ stream: StreamID, _ failure: RequestFailure, on connection: any ClientConnection
     ) {
         var trailers: [(name: String, value: String)] = []

@@ -18,37 +18,37 @@ final class ClientSession {
     /// Password checks and value validations that are waiting for a worker thread.
     var jobs: [StreamID: Cancellation] = [:]
     private let outbox: ClientOutbox
-    private let ranges: RangeCalls
+    private let ranges: RangeRequests
     var watches: [StreamID: WatchStream] = [:]
     /// Open lock and election requests.
-    var coordination: [StreamID: CoordinationCall] = [:]
+    var coordination: [StreamID: CoordinationRequest] = [:]
     /// The principal of requests without a token; nil if they are anonymous.
-    private let owner: Principal?
+    private let certificatePrincipal: Principal?
     /// The principals of streams that carried a token.
     @exclusivity(unchecked) private var principals: [StreamID: Principal] = [:]
     /// The principal of the newest stream with a token. A unary request's message usually follows
     /// its headers directly, so most requests never reach `principals`.
     @exclusivity(unchecked) private var newest: (stream: StreamID, principal: Principal)?
     /// The token of the previous request.
-    var lastToken: TokenDesk.Known?
+    var lastToken: TokenAuthenticator.CachedToken?
     /// The encoded `EntryExtras` with the reason for a manual change, by stream.
-    private var notes: [StreamID: [UInt8]] = [:]
+    private var reasons: [StreamID: [UInt8]] = [:]
     /// Streams that must fail when the cluster has no leader.
-    var leaderBound: Set<StreamID> = []
-    var silence = IdleConnections.Silence()
+    var leaderRequiredStreams: Set<StreamID> = []
+    var idleState = IdleConnections.IdleState()
     /// The open spans of traced requests.
     @exclusivity(unchecked) var spans: [StreamID: OpenSpan] = [:]
     @exclusivity(unchecked) var isInOutbox = false
 
     init(
         _ connection: any ClientConnection, by owner: Principal?, budget: MemoryBudget,
-        usageTable: UsageTable, outbox: ClientOutbox, ranges: RangeCalls
+        usageTable: UsageTable, outbox: ClientOutbox, ranges: RangeRequests
     ) {
         account = budget.openAccount(for: connection)
         self.usageTable = usageTable
         usageRow = usageTable.join(address: connection.remoteAddress, user: owner?.name ?? [])
         self.connection = connection
-        self.owner = owner
+        self.certificatePrincipal = owner
         self.outbox = outbox
         self.ranges = ranges
     }
@@ -65,9 +65,9 @@ final class ClientSession {
         return usageRow
     }
 
-    func noteRenewal(_ message: [UInt8]) {
+    func recordRenewal(_ message: [UInt8]) {
         guard let request = try? LeaseKeepAliveRequest(decoding: message[...]) else { return }
-        usageTable.noteRenewal(of: request.id, in: usageRow)
+        usageTable.recordRenewal(of: request.id, in: usageRow)
     }
 
     /// The client's address, encoded as `EntryExtras` for log entries.
@@ -76,7 +76,7 @@ final class ClientSession {
     ).encode()
 
     /// Records the principal of a stream for the stream's lifetime.
-    func note(_ principal: Principal, on stream: StreamID) {
+    func record(_ principal: Principal, on stream: StreamID) {
         if let newest { principals[newest.stream] = newest.principal }
         newest = (stream, principal)
         guard principal != usageUser else { return }
@@ -88,7 +88,8 @@ final class ClientSession {
     /// Returns the principal of a stream, or nil if it is anonymous.
     func principal(on stream: StreamID) -> Principal? {
         if let newest, newest.stream == stream { return newest.principal }
-        return principals.isEmpty ? owner : principals[stream] ?? owner
+        return principals.isEmpty
+            ? certificatePrincipal : principals[stream] ?? certificatePrincipal
     }
 
     /// Returns and removes the principal of a unary request's stream.
@@ -107,14 +108,14 @@ final class ClientSession {
     }
 
     /// Records the reason that the client gave for the change in a unary request.
-    func note(reason: String, on stream: StreamID) {
-        notes[stream] = EntryExtras(reason: Array(reason.utf8)).encode()
+    func record(reason: String, on stream: StreamID) {
+        reasons[stream] = EntryExtras(reason: Array(reason.utf8)).encode()
     }
 
     /// Returns and removes the encoded reason for a stream's change. It is empty for an automated
     /// change.
-    func takeNote(on stream: StreamID) -> [UInt8] {
-        notes.isEmpty ? [] : notes.removeValue(forKey: stream) ?? []
+    func takeReason(on stream: StreamID) -> [UInt8] {
+        reasons.isEmpty ? [] : reasons.removeValue(forKey: stream) ?? []
     }
 
     /// Discards the state of a finished stream.
@@ -122,21 +123,21 @@ final class ClientSession {
         watches.removeValue(forKey: stream)?.endBacklog()
         if !coordination.isEmpty { coordination[stream] = nil }
         forgetPrincipal(on: stream)
-        if !notes.isEmpty { notes[stream] = nil }
-        leaderBound.remove(stream)
+        if !reasons.isEmpty { reasons[stream] = nil }
+        leaderRequiredStreams.remove(stream)
     }
 
     /// Fails a unary request that was submitted to the replica.
-    func fail(_ call: UnaryCallTag, _ failure: RequestFailure, _ past: CallPast) {
-        outbox.journal.ended(
-            call, failure.loggedStatus, detail: failure.detail, of: self, past)
-        outbox.tell(call.stream, failure, on: connection)
+    func fail(_ call: UnaryRequestTag, _ failure: RequestFailure, _ context: RequestContext) {
+        outbox.requestObserver.ended(
+            call, failure.loggedStatus, detail: failure.detail, of: self, context)
+        outbox.sendError(call.stream, failure, on: connection)
         outbox.add(self)
     }
 
     /// Ends a unary request whose response was sent in chunks.
-    func finish(_ call: UnaryCallTag, _ past: CallPast) {
-        outbox.journal.ended(call, .ok, of: self, past)
+    func finish(_ call: UnaryRequestTag, _ context: RequestContext) {
+        outbox.requestObserver.ended(call, .ok, of: self, context)
         connection.finish(call.stream, .ok)
     }
 
@@ -150,27 +151,27 @@ final class ClientSession {
     }
 
     /// Ends a stream with an error.
-    func refuse(_ stream: StreamID, _ failure: RequestFailure) {
-        outbox.refuse(stream, failure, on: connection)
+    func reject(_ stream: StreamID, _ failure: RequestFailure) {
+        outbox.reject(stream, failure, on: connection)
         outbox.add(self)
     }
 }
 
-/// Delivers the responses to this client's unary requests. Each tag is a `UnaryCallTag`.
+/// Delivers the responses to this client's unary requests. Each tag is a `UnaryRequestTag`.
 extension ClientSession: RangeStreamingCaller {
-    func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast) {
-        let call = UnaryCallTag(bits: tag)
-        outbox.journal.answered(call, of: self, past)
+    func didRespond(_ tag: UInt64, _ message: [UInt8], _ context: RequestContext) {
+        let call = UnaryRequestTag(bits: tag)
+        outbox.requestObserver.responded(call, of: self, context)
         traffic.sentBytes &+= UInt64(message.count)
         connection.sendUnary(call.stream, message)
         outbox.add(self)
     }
 
-    func answered(_ tag: UInt64, with range: PendingRange, _ past: CallPast) {
-        ranges.start(range, for: self, UnaryCallTag(bits: tag), past)
+    func didRespond(_ tag: UInt64, with range: PendingRange, _ context: RequestContext) {
+        ranges.start(range, for: self, UnaryRequestTag(bits: tag), context)
     }
 
-    func failed(_ tag: UInt64, _ failure: RequestFailure, _ past: CallPast) {
-        fail(UnaryCallTag(bits: tag), failure, past)
+    func didFail(_ tag: UInt64, _ failure: RequestFailure, _ context: RequestContext) {
+        fail(UnaryRequestTag(bits: tag), failure, context)
     }
 }

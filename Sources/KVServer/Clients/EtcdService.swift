@@ -10,71 +10,73 @@ import Replica
 /// of the event loop.
 final class EtcdService: GRPCService {
     private let replica: ReplicaLoop
-    private let host: HostWatch
+    private let host: HostMonitor
     private let logger: Logger
-    private let limits: CallLimits?
+    private let rateLimiter: RateLimiter?
     private let drainedBytes: Int
     private let certificatesNameUsers: Bool
     private let outbox: ClientOutbox
-    private let ranges: RangeCalls
-    private let unaryCalls: UnaryCalls
+    private let ranges: RangeRequests
+    private let unaryRequests: UnaryRequests
     private let keepAlives: KeepAliveStreams
-    private let passwords: PasswordDesk
-    private let tokens: TokenDesk
-    private let authCalls: AuthCalls
+    private let passwords: PasswordVerifier
+    private let tokens: TokenAuthenticator
+    private let authRequests: AuthRequests
     private let emptyPasswords: EmptyPasswordScan
-    private var leaderDemand: LeaderDemand!
+    private var requireLeader: RequireLeaderPolicy!
     private var idleConnections: IdleConnections!
     private var sessions: [ObjectIdentifier: ClientSession] = [:]
     private let downloads: SnapshotDownloads = SnapshotDownloads()
     let budget: MemoryBudget
     private let usageTable: UsageTable
-    private let journal: CallJournal
+    private let requestObserver: RequestObserver
     /// The traffic of closed connections.
-    private var formerTraffic = ClientTraffic()
+    private var closedConnectionTraffic = ClientTraffic()
 
     init(
-        replica: ReplicaLoop, host: HostWatch, journal: CallJournal,
-        configuration: ServerConfiguration, limits: HTTP2Limits, logger: Logger
+        replica: ReplicaLoop, host: HostMonitor, requestObserver: RequestObserver,
+        configuration: ServerConfiguration, rateLimiter: HTTP2Limits, logger: Logger
     ) {
         self.replica = replica
         self.host = host
         self.logger = logger
-        drainedBytes = limits.drainedBytes
+        drainedBytes = rateLimiter.drainedBytes
         budget = MemoryBudget(
             limitBytes: configuration.clientMemoryBytes, loop: replica.loop, logger: logger
         ) { replica.submit($0) }
         usageTable = UsageTable(loop: replica.loop)
-        self.limits = CallLimits(configuration.callRates, loop: replica.loop)
+        self.rateLimiter = RateLimiter(configuration.rateLimits, loop: replica.loop)
         certificatesNameUsers = configuration.tls.certificatesNameUsers
-        self.journal = journal
-        outbox = ClientOutbox(nodeName: configuration.name, journal: journal)
+        self.requestObserver = requestObserver
+        outbox = ClientOutbox(nodeName: configuration.name, requestObserver: requestObserver)
         let streams: RangeStreams = RangeStreams(
-            loop: replica.loop, drainedBytes: limits.drainedBytes, takeView: { replica.view() })
+            loop: replica.loop, drainedBytes: rateLimiter.drainedBytes, takeView: { replica.view() }
+        )
         streams.hasMemory = { [budget] in budget.allowsOutput }
         // With values of 1 MiB, these steps take a quarter of the budget.
         streams.stepsInFlight = max(streams.stepsInFlight, budget.limitBytes / (4 << 20))
-        ranges = RangeCalls(streams)
-        unaryCalls = UnaryCalls(replica: replica, ranges: ranges, journal: journal)
+        ranges = RangeRequests(streams)
+        unaryRequests = UnaryRequests(
+            replica: replica, ranges: ranges, requestObserver: requestObserver)
         keepAlives = KeepAliveStreams(replica: replica, outbox: outbox)
-        passwords = PasswordDesk(loop: replica.loop, cost: configuration.users.bcryptCost)
-        tokens = TokenDesk(
-            replica: replica, maker: configuration.users.tokenMaker,
-            life: configuration.users.tokenLife)
-        authCalls = AuthCalls(replica: replica, passwords: passwords, tokens: tokens)
+        passwords = PasswordVerifier(loop: replica.loop, cost: configuration.auth.bcryptCost)
+        tokens = TokenAuthenticator(
+            replica: replica, provider: configuration.auth.tokenProvider,
+            ttl: configuration.auth.tokenTTL)
+        authRequests = AuthRequests(replica: replica, passwords: passwords, tokens: tokens)
         emptyPasswords = EmptyPasswordScan(replica: replica, logger: logger)
-        leaderDemand = LeaderDemand(
+        requireLeader = RequireLeaderPolicy(
             loop: replica.loop,
             electionTimeout: .microseconds(
                 Int64(configuration.replica.raft.electionTimeoutMicroseconds))
-        ) { [unowned self] in endLeaderBoundStreams() }
+        ) { [unowned self] in failLeaderRequiredStreams() }
         idleConnections = IdleConnections(loop: replica.loop, logger: logger) { [unowned self] in
             Array(sessions.values)
         }
     }
 
     /// Whether every accepted request has received its response.
-    var isIdle: Bool { replica.callCount == 0 && ranges.isIdle && passwords.isIdle }
+    var isIdle: Bool { replica.pendingRequestCount == 0 && ranges.isIdle && passwords.isIdle }
 
     /// Sends the responses from one turn of the replica.
     func turnEnded() { outbox.send() }
@@ -83,7 +85,8 @@ final class EtcdService: GRPCService {
 
     func connectionOpened(_ connection: some ClientConnection) {
         let session = ClientSession(
-            connection, by: owner(of: connection), budget: budget, usageTable: usageTable,
+            connection, by: certificatePrincipal(of: connection), budget: budget,
+            usageTable: usageTable,
             outbox: outbox, ranges: ranges)
         sessions[ObjectIdentifier(connection)] = session
         connection.attachment = session
@@ -92,13 +95,13 @@ final class EtcdService: GRPCService {
     /// Returns the user named by the client's certificate. As in etcd, certificates do not
     /// authenticate gateway requests, because a browser presents its certificate for requests from
     /// any web page.
-    private func owner(of connection: some ClientConnection) -> Principal? {
+    private func certificatePrincipal(of connection: some ClientConnection) -> Principal? {
         guard certificatesNameUsers, connection is GRPCServerConnection,
             let name = connection.certificateName, !name.isEmpty
         else { return nil }
         // User names cannot be this long, and a log entry could not hold an arbitrarily long name.
-        guard name.utf8.count <= AuthState.maximumNameBytes else { return .impostor }
-        return Principal(name: Array(name.utf8), provenAt: .max)
+        guard name.utf8.count <= AuthState.maximumNameBytes else { return .invalidToken }
+        return Principal(name: Array(name.utf8), authRevision: .max)
     }
 
     private func session(of connection: any ClientConnection) -> ClientSession {
@@ -115,7 +118,7 @@ final class EtcdService: GRPCService {
     }
 
     func connectionClosed(_ connection: some ClientConnection) {
-        formerTraffic.add(connection)
+        closedConnectionTraffic.add(connection)
         sessions.removeValue(forKey: ObjectIdentifier(connection))?.close()
     }
 
@@ -126,7 +129,7 @@ final class EtcdService: GRPCService {
 
     /// Total gRPC traffic since the member started.
     var traffic: ClientTraffic {
-        sessions.values.reduce(into: formerTraffic) { $0.add($1.connection) }
+        sessions.values.reduce(into: closedConnectionTraffic) { $0.add($1.connection) }
     }
 
     // MARK: - Streams
@@ -138,45 +141,45 @@ final class EtcdService: GRPCService {
             connection.finish(stream, .unknownMethod(path: head.path))
             return 0
         }
-        journal.started(method, stream, head, on: connection)
-        guard let call = ServedCall(method) else {
-            journal.ended(method, .unimplemented(method), stream, on: connection)
+        requestObserver.started(method, stream, head, on: connection)
+        guard let call = RequestRoute(method) else {
+            requestObserver.ended(method, .unimplemented(method), stream, on: connection)
             connection.finish(stream, .unimplemented(method))
             return 0
         }
-        if head.requiresLeader, leaderDemand.isUnmet {
-            journal.ended(method, GRPCStatus(.noLeader), stream, on: connection)
-            outbox.tell(stream, RequestFailure(.noLeader), on: connection)
+        if head.requiresLeader, requireLeader.rejectsNewStreams {
+            requestObserver.ended(method, GRPCStatus(.noLeader), stream, on: connection)
+            outbox.sendError(stream, RequestFailure(.noLeader), on: connection)
             return 0
         }
         if let token = head.token {
             let session = session(of: connection)
-            session.note(tokens.principal(of: token, last: &session.lastToken), on: stream)
+            session.record(tokens.principal(of: token, last: &session.lastToken), on: stream)
         }
-        if let limits {
+        if let rateLimiter {
             let session = session(of: connection)
-            if let refusal = limits.refusal(
+            if let rejection = rateLimiter.rejection(
                 of: method, on: connection, by: session.principal(on: stream))
             {
-                journal.ended(method, GRPCStatus(refusal.error), stream, on: connection)
+                requestObserver.ended(method, GRPCStatus(rejection.error), stream, on: connection)
                 session.forget(stream)
-                outbox.tell(stream, refusal, on: connection)
+                outbox.sendError(stream, rejection, on: connection)
                 return 0
             }
         }
         if let reason = head.reason {
             guard reason.utf8.count <= EntryExtras.maximumReasonBytes else {
-                let refusal = RequestFailure(.reasonTooLong(reason.utf8.count))
-                journal.ended(method, GRPCStatus(refusal.error), stream, on: connection)
+                let rejection = RequestFailure(.reasonTooLong(reason.utf8.count))
+                requestObserver.ended(method, GRPCStatus(rejection.error), stream, on: connection)
                 session(of: connection).forget(stream)
-                outbox.tell(stream, refusal, on: connection)
+                outbox.sendError(stream, rejection, on: connection)
                 return 0
             }
-            session(of: connection).note(reason: reason, on: stream)
+            session(of: connection).record(reason: reason, on: stream)
         }
         let number: UInt64
         switch call {
-        case .replica: number = unaryCalls.begin(head)
+        case .replica: number = unaryRequests.begin(head)
         case .keepAlive:
             session(of: connection).account.renewsLeases = true
             number = keepAlives.begin(stream, head, of: session(of: connection))
@@ -188,13 +191,13 @@ final class EtcdService: GRPCService {
             number = watch.id
         case .coordination:
             let session = session(of: connection)
-            session.coordination[stream] = CoordinationCall(
+            session.coordination[stream] = CoordinationRequest(
                 method, stream, head, of: session, replica: replica, outbox: outbox)
             number = 0
         case .local, .auth, .valueCheck, .healthWatch, .snapshot: number = 0
         }
         if head.requiresLeader, method.mayWaitLong {
-            session(of: connection).leaderBound.insert(stream)
+            session(of: connection).leaderRequiredStreams.insert(stream)
         }
         return StreamTag(method, number).bits
     }
@@ -207,23 +210,24 @@ final class EtcdService: GRPCService {
         let session = session(of: connection)
         session.traffic.requests &+= 1
         session.traffic.receivedBytes &+= UInt64(message.count)
-        switch ServedCall(tag.method) {
-        case .replica(let kind): unaryCalls.received(message, kind, on: stream, tag, of: session)
+        switch RequestRoute(tag.method) {
+        case .replica(let kind): unaryRequests.received(message, kind, on: stream, tag, of: session)
         case .keepAlive where !session.account.rejectsRenewals:
             keepAlives.received(message, tag.number)
             if isLast { keepAlives.ended(tag.number) }
         case _ where session.account.isOverdrawn:
-            giveUp(stream, tag, of: session)
+            cancelWork(stream, tag, of: session)
             session.forget(stream)
-            session.refuse(stream, .overdrawn)
+            session.reject(stream, .overdrawn)
         case .watch: session.watches[stream]?.received(message)
         case .coordination: session.coordination[stream]?.received(message)
         case .auth:
-            authCalls.received(message, tag.method, WaitingCall(stream, tag.method, of: session))
+            authRequests.received(
+                message, tag.method, DeferredRequest(stream, tag.method, of: session))
         case .valueCheck:
-            replica.checkValues(message, for: WaitingCall(stream, tag.method, of: session))
+            replica.checkValues(message, for: DeferredRequest(stream, tag.method, of: session))
         case .local(let call):
-            answer(tag.method, by: call, message, on: stream, of: connection)
+            respond(tag.method, by: call, message, on: stream, of: connection)
         case .healthWatch: watchHealth(message, on: stream, of: connection)
         case .snapshot: sendSnapshot(on: stream, of: connection)
         case .keepAlive, nil: break
@@ -233,15 +237,15 @@ final class EtcdService: GRPCService {
     /// Handles the end of the client's side of a stream.
     func requestEnded(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
         let tag = StreamTag(bits: tag)
-        switch ServedCall(tag.method) {
-        case .replica: unaryCalls.ended(stream, tag, of: session(of: connection))
+        switch RequestRoute(tag.method) {
+        case .replica: unaryRequests.ended(stream, tag, of: session(of: connection))
         case .keepAlive: keepAlives.ended(tag.number)
         // A watch continues after the client half-closes its stream.
         case .watch, .healthWatch: break
         case .coordination: session(of: connection).coordination[stream]?.ended()
         // This has no effect if the response was already sent.
         case .local: session(of: connection).finish(stream, .withoutMessage)
-        case .auth, .valueCheck: WaitingCall.ended(stream, tag, of: session(of: connection))
+        case .auth, .valueCheck: DeferredRequest.ended(stream, tag, of: session(of: connection))
         case .snapshot, nil: break
         }
     }
@@ -249,21 +253,21 @@ final class EtcdService: GRPCService {
     func streamCancelled(_ stream: StreamID, tag: UInt64, on connection: some ClientConnection) {
         let session = session(of: connection)
         let tag = StreamTag(bits: tag)
-        giveUp(stream, tag, of: session)
-        switch ServedCall(tag.method) {
-        // `UnaryCalls.cancel` records these requests, together with their start time.
+        cancelWork(stream, tag, of: session)
+        switch RequestRoute(tag.method) {
+        // `UnaryRequests.cancel` records these requests, together with their start time.
         case .replica: break
         case .keepAlive, .watch, .coordination, .local, .auth, .valueCheck, .healthWatch, .snapshot,
             nil:
-            journal.ended(tag.method, GRPCStatus(.canceled), stream, on: connection)
+            requestObserver.ended(tag.method, GRPCStatus(.canceled), stream, on: connection)
         }
         session.forget(stream)
     }
 
     /// Cancels the pending work of a stream.
-    private func giveUp(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
-        switch ServedCall(tag.method) {
-        case .replica: unaryCalls.cancel(stream, tag, of: session)
+    private func cancelWork(_ stream: StreamID, _ tag: StreamTag, of session: ClientSession) {
+        switch RequestRoute(tag.method) {
+        case .replica: unaryRequests.cancel(stream, tag, of: session)
         case .keepAlive: keepAlives.cancel(tag.number)
         case .watch: replica.closeWatch(tag.number)
         case .coordination: session.coordination[stream]?.cancel()
@@ -276,8 +280,8 @@ final class EtcdService: GRPCService {
         let session = session(of: connection)
         session.account.measure()
         let tag = StreamTag(bits: tag)
-        switch ServedCall(tag.method) {
-        case .replica: unaryCalls.drained(tag)
+        switch RequestRoute(tag.method) {
+        case .replica: unaryRequests.drained(tag)
         case .watch: session.watches[stream]?.drained()
         case .coordination: session.coordination[stream]?.drained()
         case .keepAlive, .local, .auth, .valueCheck, .healthWatch, .snapshot, nil: break
@@ -291,8 +295,8 @@ final class EtcdService: GRPCService {
 
     // MARK: - Requests served without the replica
 
-    private func answer(
-        _ method: RPCMethod, by call: LocalCall, _ message: [UInt8], on stream: StreamID,
+    private func respond(
+        _ method: RPCMethod, by call: LocalRequest, _ message: [UInt8], on stream: StreamID,
         of connection: any ClientConnection
     ) {
         let session = session(of: connection)
@@ -301,15 +305,15 @@ final class EtcdService: GRPCService {
             let principal = session.principal(on: stream)
             let wantsClients: Bool = call == .status && MemberDetails.asksForClients(message[...])
             if let needsRoot = wantsClients ? true : call.needsRoot,
-                let refusal = replica.refusal(of: principal, needsRoot: needsRoot)
+                let rejection = replica.authorizationError(of: principal, needsRoot: needsRoot)
             {
-                throw refusal
+                throw rejection
             }
-            let answer = try call.answer(
+            let response = try call.response(
                 message, from: replica.status,
                 details: details(for: principal, withClients: wantsClients))
-            journal.ended(method, .ok, stream, on: connection)
-            connection.sendUnary(stream, answer)
+            requestObserver.ended(method, .ok, stream, on: connection)
+            connection.sendUnary(stream, response)
         } catch {
             outbox.finish(stream, GRPCStatus(error), on: connection)
         }
@@ -333,9 +337,9 @@ final class EtcdService: GRPCService {
         details.memoryBudgetBytes = MemoryLimit.current.dataBytes(beside: budget.limitBytes)
         let status: MemberStatus = replica.status
         details.isDiskStalled = status.isDiskStalled
-        details.clusterVersion = UInt64(status.rulesVersion)
+        details.clusterVersion = UInt64(status.clusterVersion)
         host.addClusterDetails(&details)
-        if replica.refusal(of: principal, needsRoot: true) == nil {
+        if replica.authorizationError(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users
         }
         return details
@@ -357,8 +361,10 @@ final class EtcdService: GRPCService {
     private func sendSnapshot(on stream: StreamID, of connection: any ClientConnection) {
         let session = session(of: connection)
         defer { session.forget(stream) }
-        if let refusal = replica.refusal(of: session.principal(on: stream), needsRoot: true) {
-            return outbox.refuse(stream, RequestFailure(refusal), on: connection)
+        if let rejection = replica.authorizationError(
+            of: session.principal(on: stream), needsRoot: true)
+        {
+            return outbox.reject(stream, RequestFailure(rejection), on: connection)
         }
         let download: SnapshotDownload = SnapshotDownload(
             replica: replica, connection: connection, stream: stream, outbox: outbox,
@@ -366,21 +372,21 @@ final class EtcdService: GRPCService {
         guard !downloads.add(download) else { return }
         let detail: String =
             "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"
-        outbox.refuse(stream, RequestFailure(.tooManyRequests, detail: detail), on: connection)
+        outbox.reject(stream, RequestFailure(.tooManyRequests, detail: detail), on: connection)
     }
 
     // MARK: - Leadership
 
-    func leaderChanged(_ leader: MemberID?) { leaderDemand.leaderChanged(to: leader) }
+    func leaderChanged(_ leader: MemberID?) { requireLeader.leaderChanged(to: leader) }
 
-    private func endLeaderBoundStreams() {
+    private func failLeaderRequiredStreams() {
         for session in sessions.values {
-            for stream in session.leaderBound.sorted() {
+            for stream in session.leaderRequiredStreams.sorted() {
                 session.connection.tag(of: stream).map {
-                    giveUp(stream, StreamTag(bits: $0), of: session)
+                    cancelWork(stream, StreamTag(bits: $0), of: session)
                 }
                 session.forget(stream)
-                session.refuse(stream, RequestFailure(.noLeader))
+                session.reject(stream, RequestFailure(.noLeader))
             }
         }
         outbox.send()

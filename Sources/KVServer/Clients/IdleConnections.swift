@@ -8,14 +8,14 @@ final class IdleConnections {
     /// The time between checks.
     static let interval = TimeAmount.seconds(10)
     /// The number of consecutive idle checks after which the client is pinged.
-    static let looksBeforePing = 3
+    static let checksBeforePing = 3
     /// The number of consecutive idle checks after which the connection is closed.
-    static let looksBeforeClose = 5
+    static let checksBeforeClose = 5
 
     /// A connection's activity as of the last check.
-    struct Silence {
+    struct IdleState {
         fileprivate var readCount = 0
-        fileprivate var looks = 0
+        fileprivate var idleChecks = 0
     }
 
     private let loop: any EventLoop
@@ -27,12 +27,12 @@ final class IdleConnections {
         self.loop = loop
         self.logger = logger
         self.sessions = sessions
-        scheduleLook()
+        scheduleCheck()
     }
 
-    private func scheduleLook() {
+    private func scheduleCheck() {
         let guarded = NIOLoopBound(Weak(self), eventLoop: loop)
-        loop.scheduleTask(in: Self.interval) { guarded.value.object?.look() }
+        loop.scheduleTask(in: Self.interval) { guarded.value.object?.check() }
     }
 
     private struct Weak {
@@ -40,24 +40,24 @@ final class IdleConnections {
         init(_ object: IdleConnections) { self.object = object }
     }
 
-    private func look() {
-        for session in sessions() { look(at: session) }
-        scheduleLook()
+    private func check() {
+        for session in sessions() { check(at: session) }
+        scheduleCheck()
     }
 
-    private func look(at session: ClientSession) {
+    private func check(at session: ClientSession) {
         // A JSON gateway request cannot be pinged. Over HTTP/1.1, TCP keepalive detects a dead
         // client.
         guard let connection = session.connection as? GRPCServerConnection else { return }
         // Before the first request, slowly sending the bytes of a frame does not count as activity.
         let isStalled = !connection.hasSeenRequest && connection.hasPartialInput
-        guard isStalled || connection.readCount == session.silence.readCount else {
-            session.silence = Silence(readCount: connection.readCount)
+        guard isStalled || connection.readCount == session.idleState.readCount else {
+            session.idleState = IdleState(readCount: connection.readCount)
             return
         }
-        session.silence.looks += 1
-        if session.silence.looks == Self.looksBeforePing { connection.ping() }
-        if session.silence.looks >= Self.looksBeforeClose {
+        session.idleState.idleChecks += 1
+        if session.idleState.idleChecks == Self.checksBeforePing { connection.ping() }
+        if session.idleState.idleChecks >= Self.checksBeforeClose {
             logger.info(
                 "closing an idle connection whose client does not respond to pings",
                 metadata: ["from": "\(connection.remoteAddress?.text ?? "?")"])

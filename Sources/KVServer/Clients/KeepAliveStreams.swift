@@ -28,8 +28,8 @@ final class KeepAliveStreams {
     /// Submits a lease renewal to the replica.
     func received(_ message: [UInt8], _ number: UInt64) {
         guard let stream = streams[number] else { return }
-        stream.owedCount += 1
-        stream.session.noteRenewal(message)
+        stream.pendingCount += 1
+        stream.session.recordRenewal(message)
         replica.call(
             .leaseKeepAlive, message, by: stream.principal, account: stream.session.account,
             timeoutMicroseconds: stream.timeoutMicroseconds, for: stream)
@@ -38,12 +38,12 @@ final class KeepAliveStreams {
     /// Handles the client's half-close. The stream ends once all pending renewals have a response.
     func ended(_ number: UInt64) {
         guard let stream = streams[number] else { return }
-        stream.hasEnded = true
-        stream.finishIfAnswered()
+        stream.isHalfClosed = true
+        stream.finishIfComplete()
     }
 
     /// Removes a cancelled stream. Responses to its pending renewals are dropped.
-    func cancel(_ number: UInt64) { streams.remove(number)?.isOver = true }
+    func cancel(_ number: UInt64) { streams.remove(number)?.isFinished = true }
 }
 
 /// One lease keep-alive stream.
@@ -56,9 +56,9 @@ private final class KeepAliveStream: ReplicaCaller {
     private let forget: () -> Void
     var principal: Principal? { session.principal(on: stream) }
     /// The number of renewals that await a response.
-    @exclusivity(unchecked) var owedCount = 0
-    @exclusivity(unchecked) var hasEnded = false
-    @exclusivity(unchecked) var isOver = false
+    @exclusivity(unchecked) var pendingCount = 0
+    @exclusivity(unchecked) var isHalfClosed = false
+    @exclusivity(unchecked) var isFinished = false
 
     init(
         _ stream: StreamID, of session: ClientSession, timeoutMicroseconds: Microseconds?,
@@ -71,30 +71,30 @@ private final class KeepAliveStream: ReplicaCaller {
         self.forget = forget
     }
 
-    func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast) {
-        guard !isOver else { return }
-        owedCount -= 1
+    func didRespond(_ tag: UInt64, _ message: [UInt8], _ context: RequestContext) {
+        guard !isFinished else { return }
+        pendingCount -= 1
         session.traffic.sentBytes &+= UInt64(message.count)
         session.connection.sendMessage(stream, message)
-        finishIfAnswered()
+        finishIfComplete()
         outbox.add(session)
     }
 
     /// Ends the stream at the first failed renewal, as etcd does.
-    func failed(_ tag: UInt64, _ failure: RequestFailure, _ past: CallPast) {
-        guard !isOver else { return }
-        session.refuse(stream, failure)
+    func didFail(_ tag: UInt64, _ failure: RequestFailure, _ context: RequestContext) {
+        guard !isFinished else { return }
+        session.reject(stream, failure)
         end()
     }
 
-    func finishIfAnswered() {
-        guard hasEnded, owedCount == 0 else { return }
+    func finishIfComplete() {
+        guard isHalfClosed, pendingCount == 0 else { return }
         end()
         outbox.finish(stream, .ok, on: session.connection)
     }
 
     private func end() {
-        isOver = true
+        isFinished = true
         forget()
         session.forget(stream)
     }

@@ -75,7 +75,7 @@ final class RangeStreams {
     private var isRetryScheduled: Bool = false
     /// Streams whose range has been passed to the connection in full but not yet read by the
     /// client.
-    private var leaving: [Outlet] = []
+    private var draining: [Outlet] = []
     /// Connections whose socket buffer may still hold the tail of a finished range.
     private var sending: [ObjectIdentifier: any ClientConnection] = [:]
     /// The time at which the thread received its newest view; nil if it has none.
@@ -93,8 +93,8 @@ final class RangeStreams {
 
     /// Whether every range has been sent completely.
     var isIdle: Bool {
-        forgetLeft()
-        return open.isEmpty && leaving.isEmpty && sending.isEmpty
+        removeDrained()
+        return open.isEmpty && draining.isEmpty && sending.isEmpty
     }
 
     func close() { thread.close() }
@@ -107,14 +107,14 @@ final class RangeStreams {
         of connection: any ClientConnection, timeoutMicroseconds: Microseconds?
     ) {
         let now = loop.now
-        let patience = timeoutMicroseconds.map { TimeAmount.microseconds(Int64($0)) }
+        let timeout = timeoutMicroseconds.map { TimeAmount.microseconds(Int64($0)) }
         open[request] = Open(
             outlet: Outlet(connection: connection, stream: stream, progressAt: now),
             isSorted: range.isSorted, startedAt: now,
-            deadline: patience.map { now + $0 } ?? .distantFuture)
+            deadline: timeout.map { now + $0 } ?? .distantFuture)
         viewTakenAt = now
         thread.submit { $0.start(request, range, on: view) }
-        readOn(request)
+        queueStep(request)
         scheduleSweep()
     }
 
@@ -127,8 +127,8 @@ final class RangeStreams {
     /// Resumes a range after its client has read nearly all buffered bytes.
     func drained(_ request: RequestID) {
         guard let range = open[request], !range.isReading else { return }
-        noteUnsentBytes(request)
-        readOn(request)
+        updateUnsentBytes(request)
+        queueStep(request)
     }
 
     private func remove(_ request: RequestID) -> Open? {
@@ -137,12 +137,12 @@ final class RangeStreams {
         return range
     }
 
-    private func noteUnsentBytes(_ request: RequestID) {
-        if let outlet = open[request]?.outlet { open[request]?.outlet = looked(at: outlet) }
+    private func updateUnsentBytes(_ request: RequestID) {
+        if let outlet = open[request]?.outlet { open[request]?.outlet = refreshed(at: outlet) }
     }
 
     /// Returns the outlet with its current backlog. A smaller backlog counts as progress at `now`.
-    private func looked(at before: Outlet, _ now: NIODeadline? = nil) -> Outlet {
+    private func refreshed(at before: Outlet, _ now: NIODeadline? = nil) -> Outlet {
         var outlet = before
         outlet.unsentBytes = outlet.connection.unsentBytes(outlet.stream)
         if let now, outlet.unsentBytes < before.unsentBytes { outlet.progressAt = now }
@@ -150,7 +150,7 @@ final class RangeStreams {
     }
 
     /// Queues the next step of a range.
-    private func readOn(_ request: RequestID) {
+    private func queueStep(_ request: RequestID) {
         guard let connection = open[request]?.outlet.connection else { return }
         open[request]?.isReading = true
         nextSteps.append(request, for: ObjectIdentifier(connection))
@@ -206,26 +206,26 @@ final class RangeStreams {
         switch result {
         case .failure(let error): end(request, RequestFailure(error, detail: Self.detail(error)))
         case .success(nil): preconditionFailure("the range thread has no reader for an open range")
-        case .success(.measuring): readOn(request)
+        case .success(.measuring): queueStep(request)
         case .success(.measured(let byteCount)): begin(request, range, byteCount)
         case .success(.bytes(let bytes, let isLast)):
             range.outlet.connection.continueMessage(range.outlet.stream, bytes)
-            if isLast { return leave(request, range.outlet) }
+            if isLast { return startDraining(request, range.outlet) }
             range.outlet.connection.flush()
             buffered?(request)
-            noteUnsentBytes(request)
+            updateUnsentBytes(request)
             // Above this threshold, `drained` queues the next step, or already has.
             if let now = open[request], !now.isReading, now.outlet.unsentBytes <= drainedBytes {
-                readOn(request)
+                queueStep(request)
             }
         }
     }
 
     /// Ends a range whose last chunk is queued, and keeps monitoring its client for a stall.
-    private func leave(_ request: RequestID, _ outlet: Outlet) {
+    private func startDraining(_ request: RequestID, _ outlet: Outlet) {
         end(request, nil)
-        leaving.append(looked(at: outlet))
-        if leaving[leaving.count - 1].unsentBytes == 0 { forgetLeft() }
+        draining.append(refreshed(at: outlet))
+        if draining[draining.count - 1].unsentBytes == 0 { removeDrained() }
     }
 
     private func begin(_ request: RequestID, _ range: Open, _ byteCount: Int) {
@@ -236,14 +236,14 @@ final class RangeStreams {
                     grpc: trying to send message larger than max (\(byteCount) vs. \
                     \(Self.maxMessageBytes))
                     """)
-            cancelAtThread(
+            abort(
                 request,
                 RequestFailure(error, detail: "read fewer keys per request by setting a limit"))
             return
         }
         measured?(request, byteCount)
         range.outlet.connection.beginMessage(range.outlet.stream, byteCount: byteCount)
-        readOn(request)
+        queueStep(request)
     }
 
     private func end(_ request: RequestID, _ failure: RequestFailure?) {
@@ -251,7 +251,7 @@ final class RangeStreams {
         ended?(request, failure)
     }
 
-    private func cancelAtThread(_ request: RequestID, _ failure: RequestFailure) {
+    private func abort(_ request: RequestID, _ failure: RequestFailure) {
         thread.submit { $0.end(request) }
         end(request, failure)
     }
@@ -276,8 +276,8 @@ final class RangeStreams {
 
     /// Stops tracking streams whose bytes have all reached the socket. The socket's buffer is
     /// tracked per connection, because a busy connection is never empty.
-    private func forgetLeft() {
-        leaving.removeAll { outlet in
+    private func removeDrained() {
+        draining.removeAll { outlet in
             guard outlet.connection.unsentBytes(outlet.stream) == 0 else { return false }
             sending[ObjectIdentifier(outlet.connection)] = outlet.connection
             return true
@@ -296,22 +296,22 @@ final class RangeStreams {
     private func sweep() {
         isSweepScheduled = false
         let now = loop.now
-        forgetLeft()
-        for index in leaving.indices {
-            leaving[index] = looked(at: leaving[index], now)
-            if leaving[index].isStalled(now) {
-                leaving[index].connection.reset(leaving[index].stream)
+        removeDrained()
+        for index in draining.indices {
+            draining[index] = refreshed(at: draining[index], now)
+            if draining[index].isStalled(now) {
+                draining[index].connection.reset(draining[index].stream)
             }
         }
-        guard !open.isEmpty || !leaving.isEmpty || !sending.isEmpty else { return }
+        guard !open.isEmpty || !draining.isEmpty || !sending.isEmpty else { return }
         let isIdle = !hasReadSinceSweep
         hasReadSinceSweep = false
         if isIdle { viewTakenAt = nil }
         thread.submit { $0.sweep(isIdle: isIdle) }
         for (request, range) in open {
-            if !range.isReading { open[request]?.outlet = looked(at: range.outlet, now) }
+            if !range.isReading { open[request]?.outlet = refreshed(at: range.outlet, now) }
             if let range = open[request], let failure = failure(of: range, now) {
-                cancelAtThread(request, failure)
+                abort(request, failure)
             }
         }
         scheduleSweep()

@@ -139,9 +139,9 @@ final class SnapshotDownload {
         WireWriter.appendBytes(3, blob[...], to: &message)
         WireWriter.appendString(4, Version.etcdAPI, to: &message)
         lastSentAt = .now()
-        let isThere = connection.sendMessage(stream, message)
+        let isOpen = connection.sendMessage(stream, message)
         connection.flush()
-        return isThere
+        return isOpen
     }
 
     private func remove() {

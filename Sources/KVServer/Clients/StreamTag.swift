@@ -30,7 +30,7 @@ enum UnaryStage {
     /// The message has not arrived yet. The timeout is nil if the client set none.
     case begun(timeoutMicroseconds: Microseconds?)
     /// The request was submitted to the replica.
-    case called(RequestID)
+    case submitted(RequestID)
 
     /// Timeouts of this many microseconds (about 570 years) or more are treated as no timeout.
     private static let noTimeout: UInt64 = 1 << 54
@@ -38,7 +38,7 @@ enum UnaryStage {
     init(_ number: UInt64) {
         let value = number >> 1
         if number & 1 == 1 {
-            self = .called(value)
+            self = .submitted(value)
         } else {
             self = .begun(timeoutMicroseconds: value == Self.noTimeout ? nil : value)
         }
@@ -47,7 +47,7 @@ enum UnaryStage {
     var number: UInt64 {
         switch self {
         case .begun(let timeout): min(timeout ?? Self.noTimeout, Self.noTimeout) << 1
-        case .called(let request): request << 1 | 1
+        case .submitted(let request): request << 1 | 1
         }
     }
 }

@@ -110,7 +110,7 @@ final class WatchStream: ReplicaWatcher {
 
     func watchFailed(_ error: EtcdError) {
         session.forget(stream)
-        session.refuse(stream, RequestFailure(error))
+        session.reject(stream, RequestFailure(error))
     }
 
     /// Closes the watch and fails the stream.

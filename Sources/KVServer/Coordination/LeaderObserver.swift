@@ -9,58 +9,58 @@ final class LeaderObserver {
     /// The delay before retrying after a transient failure.
     private static let pause = TimeAmount.seconds(1)
 
-    private let queue: WaitingQueue
+    private let queue: LockQueue
     private let store: StoreAccess
-    private let tell: (Result<[UInt8], RequestFailure>) -> Void
-    private var notice: ChangeNotice?
+    private let report: (Result<[UInt8], RequestFailure>) -> Void
+    private var changeWatch: OneShotWatch?
     private var isPaused = false
     /// The mod revision of the leader key that was last reported.
-    private var toldRevision: Int64 = 0
+    private var reportedRevision: Int64 = 0
 
     /// Creates an observer whose callback receives each `v3electionpb.LeaderResponse`, or the
     /// failure that ends the stream.
     init(
-        of queue: WaitingQueue, _ store: StoreAccess,
-        tell: @escaping (Result<[UInt8], RequestFailure>) -> Void
+        of queue: LockQueue, _ store: StoreAccess,
+        report: @escaping (Result<[UInt8], RequestFailure>) -> Void
     ) {
         self.queue = queue
         self.store = store
-        self.tell = tell
+        self.report = report
     }
 
-    func look() {
+    func readLeader() {
         store.transact(if: queue.visibilityChecks, [.range(queue.front)]) { [weak self] result in
             guard let self, !isPaused else { return }
             switch result {
             case .success(let outcome): found(outcome.keyValues[0].first, outcome)
             case .failure(let failure) where failure.error.code == .unavailable:
-                store.replica.loop.after(Self.pause) { [weak self] in self?.look() }
-            case .failure(let failure): tell(.failure(failure))
+                store.replica.loop.after(Self.pause) { [weak self] in self?.readLeader() }
+            case .failure(let failure): report(.failure(failure))
             }
         }
     }
 
-    private func found(_ leader: KeyValue?, _ outcome: TxnAnswer) {
+    private func found(_ leader: KeyValue?, _ outcome: DecodedTxnResponse) {
         let change = leader.map { WatchCreateRequest(key: $0.key) } ?? queue.arrivals
-        notice = store.notice([change], after: outcome.revision) { [weak self] failure in
-            if let failure { self?.tell(.failure(failure)) } else { self?.look() }
+        changeWatch = store.watchOnce([change], after: outcome.revision) { [weak self] failure in
+            if let failure { self?.report(.failure(failure)) } else { self?.readLeader() }
         }
-        guard let leader, leader.numbers.modRevision != toldRevision else { return }
-        toldRevision = leader.numbers.modRevision
+        guard let leader, leader.numbers.modRevision != reportedRevision else { return }
+        reportedRevision = leader.numbers.modRevision
         var message: [UInt8] = []
         WireWriter.appendPresentBytes(1, outcome.header, to: &message)
         WireWriter.appendKeyValue(2, leader, to: &message)
-        tell(.success(message))
+        report(.success(message))
     }
 
     func pause() {
         isPaused = true
-        notice?.cancel()
+        changeWatch?.cancel()
     }
 
     func resume() {
         guard isPaused else { return }
         isPaused = false
-        look()
+        readLeader()
     }
 }

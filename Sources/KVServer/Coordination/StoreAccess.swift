@@ -13,33 +13,33 @@ struct StoreAccess {
     let origin: [UInt8]
     let account: ClientAccount
 
-    typealias Taker<Value> = (Result<Value, RequestFailure>) -> Void
+    typealias Completion<Value> = (Result<Value, RequestFailure>) -> Void
 
     /// Runs the operations atomically if all conditions hold.
     func transact(
         if conditions: [Compare] = [], _ operations: [RequestOperation],
-        _ take: @escaping Taker<TxnAnswer>
+        _ take: @escaping Completion<DecodedTxnResponse>
     ) {
         var request = TxnRequest()
         request.compare = conditions
         request.success = operations
         var message: [UInt8] = []
         request.encode(into: &message)
-        call(.txn, message) { (answer) throws(WireError) in
-            try TxnAnswer(decoding: answer[...])
+        call(.txn, message) { (response) throws(WireError) in
+            try DecodedTxnResponse(decoding: response[...])
         } take: {
             take($0)
         }
     }
 
     /// Grants a lease and passes its ID to the callback.
-    func grantLease(seconds: Int64, _ take: @escaping Taker<Int64>) {
+    func grantLease(seconds: Int64, _ take: @escaping Completion<Int64>) {
         var request = LeaseGrantRequest()
         request.ttl = seconds
         var message: [UInt8] = []
         request.encode(into: &message)
-        call(.leaseGrant, message) { (answer) throws(WireError) in
-            var reader = WireReader(answer[...])
+        call(.leaseGrant, message) { (response) throws(WireError) in
+            var reader = WireReader(response[...])
             while let tag = try reader.nextTag() {
                 if tag.fieldNumber == 2 { return try reader.readInt64(tag) }
                 try reader.skip(tag)
@@ -58,18 +58,18 @@ struct StoreAccess {
         var message: [UInt8] = []
         request.encode(into: &message)
         replica.call(
-            .leaseRevoke, message, by: principal, from: origin, for: AnswerCallback { _ in })
+            .leaseRevoke, message, by: principal, from: origin, for: ResponseCallback { _ in })
     }
 
     private func call<Value>(
         _ kind: ClientRequest.Kind, _ message: [UInt8],
-        read: @escaping ([UInt8]) throws(WireError) -> Value, take: @escaping Taker<Value>
+        read: @escaping ([UInt8]) throws(WireError) -> Value, take: @escaping Completion<Value>
     ) {
-        let callback = AnswerCallback { result in
+        let callback = ResponseCallback { result in
             switch result {
-            case .success(let answer):
+            case .success(let response):
                 do throws(WireError) {
-                    take(.success(try read(answer)))
+                    take(.success(try read(response)))
                 } catch {
                     preconditionFailure("cannot decode the store's own response: \(error)")
                 }
@@ -81,26 +81,26 @@ struct StoreAccess {
 
     /// Calls back once when any of the ranges changes after `revision`, or with the failure if they
     /// cannot be watched.
-    func notice(
+    func watchOnce(
         _ ranges: [WatchCreateRequest], after revision: Int64,
-        tell: @escaping (RequestFailure?) -> Void
-    ) -> ChangeNotice {
-        ChangeNotice(ranges, after: revision, replica, by: principal, tell: tell)
+        completion: @escaping (RequestFailure?) -> Void
+    ) -> OneShotWatch {
+        OneShotWatch(ranges, after: revision, replica, by: principal, completion: completion)
     }
 }
 
 /// A watch that calls back at the first change and then closes.
-final class ChangeNotice: ReplicaWatcher {
+final class OneShotWatch: ReplicaWatcher {
     private let replica: ReplicaLoop
-    private var tell: (RequestFailure?) -> Void
+    private var completion: (RequestFailure?) -> Void
     private var id: WatchStreamID = 0
 
     fileprivate init(
         _ ranges: [WatchCreateRequest], after revision: Int64, _ replica: ReplicaLoop,
-        by principal: Principal?, tell: @escaping (RequestFailure?) -> Void
+        by principal: Principal?, completion: @escaping (RequestFailure?) -> Void
     ) {
         self.replica = replica
-        self.tell = tell
+        self.completion = completion
         id = replica.openWatch(for: self)
         for range in ranges {
             var range = range
@@ -113,20 +113,20 @@ final class ChangeNotice: ReplicaWatcher {
 
     /// Closes the watch without calling back.
     func cancel() {
-        tell = { _ in }
+        completion = { _ in }
         replica.closeWatch(id)
     }
 
     func watched(_ message: WatchMessage) {
         // A rejected or cancelled watch also fires, so that the caller checks again.
-        guard WatchResponse.isNews(message.head) else { return }
+        guard WatchResponse.hasEventsOrCancellation(message.head) else { return }
         finish(nil)
     }
 
     func watchFailed(_ error: EtcdError) { finish(RequestFailure(error)) }
 
     private func finish(_ failure: RequestFailure?) {
-        let tell = tell
+        let tell = completion
         cancel()
         tell(failure)
     }

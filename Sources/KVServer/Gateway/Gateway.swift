@@ -6,7 +6,7 @@ import NIOHTTP1
 
 /// Serves the API as JSON over HTTP/1.1, for clients without gRPC. `EtcdJSON` defines the format.
 ///
-/// Each request goes to `EtcdService` as if it had arrived over gRPC, and a `GatewayCall` converts
+/// Each request goes to `EtcdService` as if it had arrived over gRPC, and a `GatewayRequest` converts
 /// the responses to JSON.
 final class Gateway {
     /// `/v3beta/` is etcd 3.3's prefix, which later versions still accept.
@@ -30,14 +30,14 @@ final class Gateway {
 
     func register(at router: HTTPRouter) {
         for method in RPCMethod.allCases {
-            let paths = [method.gatewayPath, method.formerGatewayPath].compactMap(\.self)
+            let paths = [method.gatewayPath, method.legacyGatewayPath].compactMap(\.self)
             for path in Self.prefixes.flatMap({ prefix in paths.map { prefix + $0 } }) {
                 // Streaming methods also accept a WebSocket, whose handshake is a GET.
                 let methods: [HTTPMethod] = method.isServerStreaming ? [.POST, .GET] : [.POST]
                 router.on(path, methods, maxBodyBytes: maxBodyBytes) {
                     [unowned self] request, exchange in
                     if isStopping {
-                        call(method, exchange).call.refuse(GRPCStatus(EtcdError.stopped))
+                        call(method, exchange).call.reject(GRPCStatus(EtcdError.stopped))
                     } else if request.method == .POST {
                         serve(method, request, exchange)
                     } else {
@@ -48,14 +48,14 @@ final class Gateway {
         }
     }
 
-    /// Returns the method's request type and a new `GatewayCall` that responds through `outlet`.
+    /// Returns the method's request type and a new `GatewayRequest` that responds through `outlet`.
     private func call(
         _ method: RPCMethod, _ outlet: any GatewayOutlet
-    ) -> (request: MessageName, call: GatewayCall) {
+    ) -> (request: MessageName, call: GatewayRequest) {
         guard let names = method.messageNames else {
             preconditionFailure("the gateway serves only methods from the .proto files")
         }
-        let call = GatewayCall(
+        let call = GatewayRequest(
             method, answering: names.response, outlet, service: service, drainedBytes: drainedBytes)
         return (names.request, call)
     }
@@ -67,18 +67,18 @@ final class Gateway {
                 inJSON: request.body, maxCount: method.isClientStreaming ? Self.maxMessages : 1)
             if messages.isEmpty {
                 guard !method.isClientStreaming else {
-                    throw JSONReader.Fault(
+                    throw JSONReader.ParseError(
                         "the body is empty; a streaming request needs at least one message")
                 }
                 messages = [[]]
             }
-            exchange.noticesEnd = true
+            exchange.detectsDisconnect = true
             guard call.open(metadata: Self.metadata(of: request.headers)) else { return }
             for (place, message) in messages.enumerated() {
                 call.receive(message, isLast: place == messages.count - 1)
             }
         } catch {
-            call.refuse(GRPCStatus(.invalidArgument, error.description))
+            call.reject(GRPCStatus(.invalidArgument, error.description))
         }
     }
 
@@ -90,9 +90,9 @@ final class Gateway {
             handshake = try WebSocketHandshake(request.headers)
         } catch {
             let status = GRPCStatus(error.code, error.rawValue)
-            let refusal = GatewayError(status, httpStatus: error.httpStatus)
+            let rejection = GatewayError(status, httpStatus: error.httpStatus)
             return exchange.respond(
-                error.httpStatus, refusal.streamJSON.text + "\n", headers: [("allow", "POST")])
+                error.httpStatus, rejection.streamJSON.text + "\n", headers: [("allow", "POST")])
         }
         var metadata = Self.metadata(of: request.headers)
         if let token = handshake.token { metadata.append(("authorization", token)) }
@@ -104,11 +104,12 @@ final class Gateway {
                     let messages = try name.messages(inJSON: text, maxCount: Self.maxMessages)
                     for message in messages { call.receive(message, isLast: false) }
                 } catch {
-                    call.giveUp(GRPCStatus(.invalidArgument, error.description))
+                    call.abort(GRPCStatus(.invalidArgument, error.description))
                 }
             }
         }
-        exchange.upgrade(handshake.answer, to: socket.handlers(maxMessageBytes: maxBodyBytes))
+        exchange.upgrade(
+            handshake.responseHeaders, to: socket.handlers(maxMessageBytes: maxBodyBytes))
     }
 
     /// Returns the headers that become gRPC metadata. As in etcd's gateway, these are the token,

@@ -11,9 +11,9 @@ protocol GatewayOutlet: AnyObject {
     var unsentBytes: Int { get }
     /// Whether a slow client is exempt from the stall timeout, because the sender applies
     /// backpressure.
-    var isPatient: Bool { get set }
+    var allowsSlowClient: Bool { get set }
     /// Called if the client disconnects before the response is complete.
-    var clientLeft: () -> Void { get set }
+    var clientDisconnected: () -> Void { get set }
     /// Called when most of the buffered output has been written to the socket.
     var becameWritable: () -> Void { get set }
 

@@ -64,7 +64,7 @@ extension RPCMethod {
     }
 
     /// An alternative path that older clients use.
-    var formerGatewayPath: String? {
+    var legacyGatewayPath: String? {
         switch self {
         case .leaseRevoke, .leaseTimeToLive, .leaseLeases: gatewayPath.map { "kv/\($0)" }
         default: nil

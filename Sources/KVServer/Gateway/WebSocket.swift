@@ -10,20 +10,20 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     typealias OutboundOut = WebSocketFrame
 
     /// The maximum number of fragments in a message.
-    private static let maxParts = 1_024
+    private static let maxFragments = 1_024
 
     /// Called when the upgrade is complete.
     private let opened: (WebSocket) -> Void
     /// Called with each message from the client.
     var received: ([UInt8]) -> Void = { _ in }
-    var clientLeft: () -> Void = {}
+    var clientDisconnected: () -> Void = {}
     var becameWritable: () -> Void = {}
     /// A slow client is always allowed, because no later request waits on this connection.
-    var isPatient = true
+    var allowsSlowClient = true
     private var context: ChannelHandlerContext?
     var certificateName: String? { context?.channel.certificateName }
     private var isOver = false
-    private var holdsRead = false
+    private var isReadDeferred = false
 
     init(opened: @escaping (WebSocket) -> Void) { self.opened = opened }
 
@@ -33,7 +33,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
             WebSocketFrameEncoder(),
             ByteToMessageHandler(WebSocketFrameDecoder(maxFrameSize: maxMessageBytes)),
             NIOWebSocketFrameAggregator(
-                minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Self.maxParts,
+                minNonFinalFragmentSize: 0, maxAccumulatedFrameCount: Self.maxFragments,
                 maxAccumulatedFrameSize: maxMessageBytes), self,
         ]
     }
@@ -68,14 +68,14 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
 
     /// Applies backpressure by reading only while the channel is writable.
     func read(context: ChannelHandlerContext) {
-        holdsRead = !context.channel.isWritable
-        if !holdsRead { context.read() }
+        isReadDeferred = !context.channel.isWritable
+        if !isReadDeferred { context.read() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         if context.channel.isWritable {
             if !isOver { becameWritable() }
-            if holdsRead { read(context: context) }
+            if isReadDeferred { read(context: context) }
         }
         context.fireChannelWritabilityChanged()
     }
@@ -94,7 +94,7 @@ final class WebSocket: ChannelDuplexHandler, GatewayOutlet {
     private func leave() {
         guard !isOver else { return }
         isOver = true
-        clientLeft()
+        clientDisconnected()
     }
 
     // MARK: - Outbound

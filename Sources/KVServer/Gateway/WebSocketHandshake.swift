@@ -6,12 +6,12 @@ import NIOHTTP1
 /// A WebSocket upgrade request (RFC 6455 section 4.2).
 struct WebSocketHandshake {
     /// The headers of the 101 response.
-    let answer: [(name: String, value: String)]
+    let responseHeaders: [(name: String, value: String)]
     /// The token sent in `Sec-WebSocket-Protocol`, as with etcd's gateway. Browsers cannot set
     /// other headers on a WebSocket.
     let token: String?
 
-    enum Refusal: String, Error {
+    enum Rejection: String, Error {
         case none = "use POST, or upgrade to a WebSocket"
         case version = "only WebSocket version 13 is supported"
         case key = "the Sec-WebSocket-Key header is missing"
@@ -32,21 +32,21 @@ struct WebSocketHandshake {
         }
     }
 
-    init(_ headers: HTTPHeaders) throws(Refusal) {
+    init(_ headers: HTTPHeaders) throws(Rejection) {
         guard headers[canonicalForm: "upgrade"].contains(where: { $0.lowercased() == "websocket" })
         else { throw .none }
         guard headers.first(name: "sec-websocket-version") == "13" else { throw .version }
         guard let key = headers.first(name: "sec-websocket-key") else { throw .key }
         let magic = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
         let digest = Array(Insecure.SHA1.hash(data: Array((key + magic).utf8)))
-        var answer = [
+        var response = [
             ("upgrade", "websocket"), ("connection", "upgrade"),
             ("sec-websocket-accept", Base64.encode(digest)),
         ]
         let protocols = headers[canonicalForm: "sec-websocket-protocol"]
         let isBearer = protocols.count == 2 && protocols[0] == "Bearer"
-        if isBearer { answer.append(("sec-websocket-protocol", "Bearer")) }
+        if isBearer { response.append(("sec-websocket-protocol", "Bearer")) }
         token = isBearer ? String(protocols[1]) : nil
-        self.answer = answer
+        self.responseHeaders = response
     }
 }

@@ -27,8 +27,8 @@ struct DetailsAccess: Sendable {
 }
 
 extension DetailsAccess {
-    init(_ settings: GivenSettings) throws(StartupError) {
-        if let file = settings.given("health-details-key-file") {
+    init(_ settings: RawSettings) throws(StartupError) {
+        if let file = settings.explicitValue("health-details-key-file") {
             let source = settings.source("health-details-key-file")
             let content = try ConfigurationFile.bytes(of: file.text, "the key", source: source)
             // Trim whitespace: editors add a trailing newline, and header values are trimmed.

@@ -32,9 +32,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var context: ChannelHandlerContext?
     /// Input that arrived after the request being served. It holds at most the result of one read.
     private var queue = CircularBuffer<Arrival>()
-    private var isTakingQueue = false
+    private var isProcessingQueue = false
     /// Whether a read from the socket has been deferred.
-    private var holdsRead = false
+    private var isReadDeferred = false
     /// The accepted request whose body is still arriving.
     private var incoming: Incoming?
     private var exchange: HTTPExchange?
@@ -43,7 +43,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     /// The most recent exchange, which may still have unsent bytes.
     private weak var latest: HTTPExchange?
     /// The last time that input arrived or output made progress.
-    private var movedAt = NIODeadline.now()
+    private var progressAt = NIODeadline.now()
     private var unsentBytes = 0
     /// Whether the headers of a request have arrived.
     @exclusivity(unchecked) private(set) var hasSeenRequest = false
@@ -56,7 +56,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        movedAt = connections.now
+        progressAt = connections.now
         connections.add(self)
     }
 
@@ -68,29 +68,29 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Requests
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        movedAt = connections.now
+        progressAt = connections.now
         queue.append(.part(unwrapInboundIn(data)))
-        takeQueue(context)
+        processQueue(context)
     }
 
     /// Processes queued input until a request is waiting for its response.
-    private func takeQueue(_ context: ChannelHandlerContext) {
+    private func processQueue(_ context: ChannelHandlerContext) {
         // A synchronous response reenters this method; the outer loop then continues.
-        guard !isTakingQueue else { return }
-        isTakingQueue = true
+        guard !isProcessingQueue else { return }
+        isProcessingQueue = true
         while exchange == nil, context.channel.isWritable || isOver, let arrival = queue.popFirst()
         {
-            if !isOver { take(arrival, context) }
+            if !isOver { process(arrival, context) }
         }
-        isTakingQueue = false
-        readOn(context)
+        isProcessingQueue = false
+        readIfReady(context)
     }
 
-    private func take(_ arrival: Arrival, _ context: ChannelHandlerContext) {
+    private func process(_ arrival: Arrival, _ context: ChannelHandlerContext) {
         switch arrival {
         case .part(.head(let head)): begin(head, context)
         case .part(.body(let bytes)): append(bytes)
-        case .malformed(let error): refuse(error, context)
+        case .malformed(let error): reject(error, context)
         case .part(.end):
             guard let request = takeIncoming() else { return }
             request.endpoint.serve(
@@ -100,29 +100,29 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Intercepts a read, and defers it while requests are queued.
     func read(context: ChannelHandlerContext) {
-        holdsRead = true
-        readOn(context)
+        isReadDeferred = true
+        readIfReady(context)
     }
 
     /// Reads from the socket unless input is queued. During a response, reading continues only if
     /// the exchange must detect a disconnect, because it makes a client that half-closes lose its
     /// response.
-    private func readOn(_ context: ChannelHandlerContext) {
-        guard holdsRead, queue.isEmpty, exchange?.noticesEnd ?? true else { return }
-        holdsRead = false
+    private func readIfReady(_ context: ChannelHandlerContext) {
+        guard isReadDeferred, queue.isEmpty, exchange?.detectsDisconnect ?? true else { return }
+        isReadDeferred = false
         context.read()
     }
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         hasSeenRequest = true
-        if case .refused(let reason) = router.origins.judge(head) {
-            return refuse(head, .forbidden, .permissionDenied, reason, context)
+        if case .rejected(let reason) = router.origins.verdict(head) {
+            return reject(head, .forbidden, .permissionDenied, reason, context)
         }
         switch router.route(head.method, HTTPRequest.path(of: head.uri)) {
         case .endpoint(let endpoint):
             let announced = head.headers.first(name: "content-length").flatMap { Int($0) }
             guard announced ?? 0 <= endpoint.maxBodyBytes else {
-                return refuse(head, tooLarge: endpoint.maxBodyBytes, context)
+                return reject(head, tooLarge: endpoint.maxBodyBytes, context)
             }
             incoming = Incoming(head: head, endpoint: endpoint, since: connections.now)
             // curl sends `Expect: 100-continue` before a large body and waits a second for the
@@ -132,7 +132,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 context.writeAndFlush(wrapOutboundOut(.head(go)), promise: nil)
             }
         case .unknownPath:
-            refuse(
+            reject(
                 head, .notFound, .notFound,
                 """
                 404 page not found: the paths are \(router.summary); gRPC needs HTTP/2 with prior \
@@ -140,7 +140,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
                 """, context)
         case .wrongMethod(let allowed):
             let methods = allowed.map(\.rawValue).joined(separator: ", ")
-            refuse(
+            reject(
                 head, .methodNotAllowed, .unimplemented, "use \(methods)", context,
                 [("allow", methods)])
         }
@@ -152,33 +152,33 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         }
         guard held + bytes.readableBytes <= limit else {
             guard let context, let request = takeIncoming() else { return }
-            return refuse(request.head, tooLarge: limit, context)
+            return reject(request.head, tooLarge: limit, context)
         }
         incoming?.body.append(contentsOf: bytes.readableBytesView)
-        connections.noteIncoming(bytes.readableBytes)
+        connections.chargeIncoming(bytes.readableBytes)
     }
 
     /// Removes the partly received request and releases its bytes from the shared limit.
     private func takeIncoming() -> Incoming? {
         guard let request = incoming else { return nil }
         incoming = nil
-        connections.noteIncoming(-request.body.count)
+        connections.chargeIncoming(-request.body.count)
         return request
     }
 
     // MARK: - Rejections
 
-    private func refuse(
+    private func reject(
         _ head: HTTPRequestHead, tooLarge limit: Int, _ context: ChannelHandlerContext
     ) {
-        refuse(
+        reject(
             head, .payloadTooLarge, .invalidArgument,
             "the request body exceeds this endpoint's limit of \(limit) bytes", context)
     }
 
     /// Responds before the request is complete, and closes the connection because the rest of the
     /// request is not read.
-    private func refuse(
+    private func reject(
         _ head: HTTPRequestHead, _ status: HTTPResponseStatus, _ code: GRPCStatusCode,
         _ reason: String, _ context: ChannelHandlerContext,
         _ headers: [(name: String, value: String)] = []
@@ -191,14 +191,14 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Rejects input that is not HTTP or whose headers are too large.
-    private func refuse(_ error: HTTPParserError, _ context: ChannelHandlerContext) {
+    private func reject(_ error: HTTPParserError, _ context: ChannelHandlerContext) {
         logger.warning(
             "closing a client connection: the protocol is neither HTTP/1.1 nor HTTP/2",
             metadata: [
                 "from": "\(context.remoteAddress?.text ?? "?")", "error": "\(error)",
             ])
         let head = takeIncoming()?.head ?? HTTPRequestHead(version: .http1_1, method: .GET, uri: "")
-        refuse(
+        reject(
             head, error == .headerOverflow ? .requestHeaderFieldsTooLarge : .badRequest,
             .invalidArgument, "malformed HTTP request: \(error)", context)
     }
@@ -207,9 +207,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     var incomingSince: NIODeadline { incoming?.since ?? .distantFuture }
 
     /// Rejects the partly received request, if any.
-    func refuseIncoming(_ status: HTTPResponseStatus, _ reason: String) {
+    func rejectIncoming(_ status: HTTPResponseStatus, _ reason: String) {
         guard let context, let request = takeIncoming() else { return }
-        refuse(request.head, status, .unavailable, reason, context)
+        reject(request.head, status, .unavailable, reason, context)
     }
 
     private func open(
@@ -220,10 +220,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         ) { [unowned self] isLast in
             self.exchange = nil
             isOver = isLast
-            movedAt = connections.now
-            takeQueue(context)
+            progressAt = connections.now
+            processQueue(context)
         }
-        latest?.hasLeft = true
+        latest?.isSuperseded = true
         latest = exchange
         self.exchange = exchange
         return exchange
@@ -233,17 +233,17 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Enforces the idle and stall timeouts. A streaming response may stay silent indefinitely; TCP
     /// keepalive detects whether its client is gone.
-    func look() {
+    func checkTimeouts() {
         guard let context else { return }
         let now = connections.now
         let unsent = context.channel.unsentBytes
         let isMoving =
             unsent < unsentBytes || exchange != nil && (unsent == 0 || exchange!.isPatient)
-        if isMoving { movedAt = now }
+        if isMoving { progressAt = now }
         unsentBytes = unsent
-        if incoming != nil, now - movedAt > HTTPConnections.stallLimit {
-            refuseIncoming(.requestTimeout, "the request body stalled for a minute")
-        } else if now - movedAt
+        if incoming != nil, now - progressAt > HTTPConnections.stallLimit {
+            rejectIncoming(.requestTimeout, "the request body stalled for a minute")
+        } else if now - progressAt
             > (unsent > 0 ? HTTPConnections.stallLimit : HTTPConnections.idleLimit)
         {
             context.close(promise: nil)
@@ -253,7 +253,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         if context.channel.isWritable {
             exchange?.becameWritable()
-            takeQueue(context)
+            processQueue(context)
         }
         context.fireChannelWritabilityChanged()
     }
@@ -272,7 +272,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         guard let error = error as? HTTPParserError else { return context.close(promise: nil) }
         guard error != .invalidEOFState else { return }
         queue.append(.malformed(error))
-        takeQueue(context)
+        processQueue(context)
     }
 }
 

@@ -13,13 +13,13 @@ final class HTTPConnections {
     static let idleLimit = TimeAmount.minutes(10)
     /// How long a request body or a response may make no progress.
     static let stallLimit = TimeAmount.seconds(60)
-    private static let lookInterval = TimeAmount.seconds(10)
+    private static let checkInterval = TimeAmount.seconds(10)
 
     private let loop: any EventLoop
     private let maxIncomingBytes: Int
     private var connections: [ObjectIdentifier: HTTPConnection] = [:]
     private var incomingBytes = 0
-    private var isLookScheduled = false
+    private var isCheckScheduled = false
 
     init(loop: any EventLoop, maxIncomingBytes: Int = HTTPConnections.maxIncomingBytes) {
         self.loop = loop
@@ -38,7 +38,7 @@ final class HTTPConnections {
     ) throws {
         try channel.syncOptions?.setOption(
             .writeBufferWaterMark, value: .init(low: drainedBytes, high: drainedBytes))
-        try channel.pipeline.syncOperations.addHandler(GatheredWrites())
+        try channel.pipeline.syncOperations.addHandler(WriteCoalescer())
         let connection = HTTPConnection(router: router, logger: logger, connections: self)
         deadline.isMet = { [weak connection] in connection?.hasSeenRequest == true }
         try ProtocolSniffer.addHTTP1Handlers(connection, to: channel)
@@ -46,7 +46,7 @@ final class HTTPConnections {
 
     func add(_ connection: HTTPConnection) {
         connections[ObjectIdentifier(connection)] = connection
-        scheduleLook()
+        scheduleCheck()
     }
 
     func remove(_ connection: HTTPConnection) {
@@ -55,12 +55,12 @@ final class HTTPConnections {
 
     /// Adjusts the total size of incomplete requests, and rejects the oldest while it exceeds the
     /// limit.
-    func noteIncoming(_ change: Int) {
+    func chargeIncoming(_ change: Int) {
         incomingBytes += change
         while incomingBytes > maxIncomingBytes {
             let slowest = connections.values.min { $0.incomingSince < $1.incomingSince }
             guard let slowest, slowest.incomingSince != .distantFuture else { return }
-            slowest.refuseIncoming(
+            slowest.rejectIncoming(
                 .serviceUnavailable,
                 """
                 incomplete requests exceed \(maxIncomingBytes) bytes in total, and this one is the \
@@ -69,14 +69,14 @@ final class HTTPConnections {
         }
     }
 
-    private func scheduleLook() {
-        guard !isLookScheduled, !connections.isEmpty else { return }
-        isLookScheduled = true
+    private func scheduleCheck() {
+        guard !isCheckScheduled, !connections.isEmpty else { return }
+        isCheckScheduled = true
         let guarded = NIOLoopBound(self, eventLoop: loop)
-        loop.scheduleTask(in: Self.lookInterval) {
-            guarded.value.isLookScheduled = false
-            for connection in Array(guarded.value.connections.values) { connection.look() }
-            guarded.value.scheduleLook()
+        loop.scheduleTask(in: Self.checkInterval) {
+            guarded.value.isCheckScheduled = false
+            for connection in Array(guarded.value.connections.values) { connection.checkTimeouts() }
+            guarded.value.scheduleCheck()
         }
     }
 }

@@ -26,12 +26,12 @@ final class HTTPExchange {
     private var endsWithConnection = false
     /// Set when the connection's next exchange begins. Nearly all of this response has been sent by
     /// then.
-    var hasLeft = false
+    var isSuperseded = false
     /// Whether a slow client is exempt from the stall timeout, because the sender applies
     /// backpressure.
     var isPatient = false
     /// Whether to detect a disconnect immediately, instead of at the next write.
-    var noticesEnd = false
+    var detectsDisconnect = false
     /// Called if the client disconnects before the response is complete.
     var clientLeft: () -> Void = {}
     /// Called when `isWritable` becomes true again.
@@ -56,7 +56,7 @@ final class HTTPExchange {
     var certificateName: String? { context.channel.certificateName }
 
     /// The number of response bytes not yet written to the socket.
-    var unsentBytes: Int { hasLeft ? 0 : context.channel.unsentBytes }
+    var unsentBytes: Int { isSuperseded ? 0 : context.channel.unsentBytes }
 
     /// Sends a complete response with a text body.
     func respond(

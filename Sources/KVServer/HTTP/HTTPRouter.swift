@@ -34,7 +34,7 @@ final class HTTPRouter {
     }
 
     /// Handles CORS preflight requests. `Origins` supplies the response headers.
-    private let question = Endpoint(
+    private let preflight = Endpoint(
         methods: [.OPTIONS], maxBodyBytes: ignoredBodyBytes
     ) { _, exchange in exchange.respond(.ok, "") }
 
@@ -46,7 +46,7 @@ final class HTTPRouter {
 
     func route(_ method: HTTPMethod, _ path: String) -> Route {
         guard let endpoint = endpoints[path] else { return .unknownPath }
-        if method == .OPTIONS { return .endpoint(question) }
+        if method == .OPTIONS { return .endpoint(preflight) }
         let isServed =
             endpoint.methods.contains(method)
             || (method == .HEAD && endpoint.methods.contains(.GET))

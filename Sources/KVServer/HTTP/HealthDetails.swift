@@ -10,9 +10,9 @@ import Replica
 /// serving.
 struct HealthDetails {
     /// A log sync that takes longer than this delays clients noticeably.
-    private static let longestSync = TimeAmount.seconds(1)
+    private static let maxSyncLatency = TimeAmount.seconds(1)
     /// The threshold for committed but unapplied entries. A healthy member exceeds it only briefly.
-    private static let mostUnapplied: UInt64 = 5_000
+    private static let maxUnapplied: UInt64 = 5_000
 
     private struct Part {
         let name: String
@@ -38,10 +38,10 @@ struct HealthDetails {
             Part(name: "quorum", latency: latency, error: failure),
             Part(
                 name: "diskSync", latency: sync,
-                error: sync ?? .zero > Self.longestSync ? "writes to the log are slow" : nil),
+                error: sync ?? .zero > Self.maxSyncLatency ? "writes to the log are slow" : nil),
             Part(
                 name: "appliedLag",
-                error: unapplied > Self.mostUnapplied ? "\(unapplied) entries to apply" : nil),
+                error: unapplied > Self.maxUnapplied ? "\(unapplied) entries to apply" : nil),
             Part(
                 name: "space",
                 error: status.isDiskFull

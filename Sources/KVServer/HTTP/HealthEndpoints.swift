@@ -22,10 +22,10 @@ struct HealthEndpoints {
     }
 
     private let replica: ReplicaLoop
-    private let host: HostWatch
+    private let host: HostMonitor
     private let detailsAccess: DetailsAccess
 
-    init(replica: ReplicaLoop, host: HostWatch, detailsAccess: DetailsAccess) {
+    init(replica: ReplicaLoop, host: HostMonitor, detailsAccess: DetailsAccess) {
         self.detailsAccess = detailsAccess
         self.replica = replica
         self.host = host
@@ -51,7 +51,7 @@ struct HealthEndpoints {
         let isLocal = request["serializable"] == "true"
         let excluded = request.values("exclude")
         guard request["details"] != nil else {
-            return judge(isLocal: isLocal, excluding: excluded, for: exchange) { reason in
+            return checkHealth(isLocal: isLocal, excluding: excluded, for: exchange) { reason in
                 respond(reason, nil, to: exchange)
             }
         }
@@ -67,22 +67,22 @@ struct HealthEndpoints {
             let details = HealthDetails(
                 replica.status, host.report, quorumFailure: quorum, quorumTook: took)
             guard isLocal else {
-                let reason = standingReason(isLocal: false, excluding: excluded)
+                let reason = knownFailure(isLocal: false, excluding: excluded)
                 return respond(
                     reason ?? quorum.map(Self.reason(ofFailedRead:)), details.json, to: exchange)
             }
-            judge(isLocal: true, excluding: excluded, for: exchange) { reason in
+            checkHealth(isLocal: true, excluding: excluded, for: exchange) { reason in
                 respond(reason, details.json, to: exchange)
             }
         }
     }
 
     /// Calls `done` with the reason why the member is unhealthy, or with nil.
-    private func judge(
+    private func checkHealth(
         isLocal: Bool, excluding excluded: [String], for exchange: HTTPExchange,
         _ done: @escaping (String?) -> Void
     ) {
-        if let reason = standingReason(isLocal: isLocal, excluding: excluded) {
+        if let reason = knownFailure(isLocal: isLocal, excluding: excluded) {
             return done(reason)
         }
         run(isLocal ? .serializableRead : .linearizableRead, for: exchange) { failure in
@@ -91,7 +91,7 @@ struct HealthEndpoints {
     }
 
     /// Returns a failure that is known without a read, using etcd's text where it has one.
-    private func standingReason(isLocal: Bool, excluding excluded: [String]) -> String? {
+    private func knownFailure(isLocal: Bool, excluding excluded: [String]) -> String? {
         let status = replica.status
         if let alarm = status.ownAlarms.first(where: { !excluded.contains($0.etcdName) }) {
             return "ALARM \(alarm.etcdName)"
@@ -137,20 +137,20 @@ struct HealthEndpoints {
     /// Runs the checks in order. The response lists each result if a check fails or `isVerbose` is
     /// set.
     private func probe(
-        _ checks: [Check], _ isVerbose: Bool, _ exchange: HTTPExchange, told: String = "",
+        _ checks: [Check], _ isVerbose: Bool, _ exchange: HTTPExchange, output: String = "",
         hasFailed: Bool = false
     ) {
         guard let check = checks.first else {
             return exchange.respond(
                 hasFailed ? .serviceUnavailable : .ok, type: "text/plain; charset=utf-8",
-                (hasFailed || isVerbose ? told : "") + (hasFailed ? "" : "ok\n"),
+                (hasFailed || isVerbose ? output : "") + (hasFailed ? "" : "ok\n"),
                 headers: [("x-content-type-options", "nosniff")])
         }
         run(check, for: exchange) { failure in
             let line = failure.map { "[-]\(check.rawValue) failed: \($0)\n" }
             probe(
                 Array(checks.dropFirst()), isVerbose, exchange,
-                told: told + (line ?? "[+]\(check.rawValue) ok\n"),
+                output: output + (line ?? "[+]\(check.rawValue) ok\n"),
                 hasFailed: hasFailed || failure != nil)
         }
     }
@@ -182,7 +182,7 @@ struct HealthEndpoints {
     ) {
         let call = replica.call(
             kind, [],
-            for: AnswerCallback { result in
+            for: ResponseCallback { result in
                 switch result {
                 case .success: done(nil)
                 case .failure(let failure): done(failure.error.message)

@@ -7,7 +7,7 @@ import NIOHTTP1
 struct Origins {
     /// A header required of browser requests, against CSRF. A form cannot set it, and another site
     /// cannot without a preflight request.
-    static let ownHeader = "x-martlet-request"
+    static let csrfHeader = "x-martlet-request"
 
     private let allowed: Set<String>
     private let allowsAll: Bool
@@ -20,14 +20,14 @@ struct Origins {
 
     enum Verdict: Equatable {
         case served
-        case refused(String)
+        case rejected(String)
     }
 
     private func allows(_ origin: String) -> Bool {
         allowsAll || allowed.contains(origin.lowercased())
     }
 
-    func judge(_ head: HTTPRequestHead) -> Verdict {
+    func verdict(_ head: HTTPRequestHead) -> Verdict {
         guard let origin = head.headers.first(name: "origin"), !allows(origin) else {
             return .served
         }
@@ -36,13 +36,13 @@ struct Origins {
         guard opensSocket || head.method == .POST else { return .served }
         let host = head.headers.first(name: "host")?.lowercased() ?? ""
         guard ["http://\(host)", "https://\(host)"].contains(origin.lowercased()) else {
-            return .refused(
+            return .rejected(
                 "cross-origin request from \(origin) is not allowed; allow it with --cors=\(origin)"
             )
         }
         // Browsers do not let pages set headers on a WebSocket.
-        guard opensSocket || head.headers.contains(name: Self.ownHeader) else {
-            return .refused("a browser request needs the X-Martlet-Request header, with any value")
+        guard opensSocket || head.headers.contains(name: Self.csrfHeader) else {
+            return .rejected("a browser request needs the X-Martlet-Request header, with any value")
         }
         return .served
     }
@@ -55,7 +55,7 @@ struct Origins {
             ("access-control-allow-methods", "GET, POST"),
             (
                 "access-control-allow-headers",
-                "accept, authorization, content-type, \(Self.ownHeader)"
+                "accept, authorization, content-type, \(Self.csrfHeader)"
             ),
         ]
     }

@@ -10,24 +10,24 @@ import Replica
 /// request.
 protocol ReplicaCaller: AnyObject {
     /// Delivers the response.
-    func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast)
+    func didRespond(_ tag: UInt64, _ message: [UInt8], _ context: RequestContext)
     /// Delivers the request's failure.
-    func failed(_ tag: UInt64, _ failure: RequestFailure, _ past: CallPast)
+    func didFail(_ tag: UInt64, _ failure: RequestFailure, _ context: RequestContext)
 }
 
 /// The details of a request that are needed to log and trace it.
-struct CallPast {
+struct RequestContext {
     /// The request message, truncated if it is large.
     var request: [UInt8]
     /// The request's principal; nil if it is anonymous.
     var principal: Principal?
-    var wait = Answer.Wait.none
+    var wait = ClientResponse.Wait.none
 }
 
 /// A caller that reads a large range itself, in steps. The others get the whole response.
 protocol RangeStreamingCaller: ReplicaCaller {
     /// Delivers a range that is too large to read at once, with the view to start reading from.
-    func answered(_ tag: UInt64, with range: PendingRange, _ past: CallPast)
+    func didRespond(_ tag: UInt64, with range: PendingRange, _ context: RequestContext)
 }
 
 /// A large range that has yet to be read in steps.
@@ -48,13 +48,15 @@ protocol ReplicaWatcher: AnyObject {
 }
 
 /// Adapts a closure to `ReplicaCaller`, for infrequent requests.
-final class AnswerCallback: ReplicaCaller {
-    private let take: (Result<[UInt8], RequestFailure>) -> Void
+final class ResponseCallback: ReplicaCaller {
+    private let completion: (Result<[UInt8], RequestFailure>) -> Void
 
-    init(_ take: @escaping (Result<[UInt8], RequestFailure>) -> Void) { self.take = take }
+    init(_ take: @escaping (Result<[UInt8], RequestFailure>) -> Void) { self.completion = take }
 
-    func answered(_ tag: UInt64, _ message: [UInt8], _ past: CallPast) { take(.success(message)) }
-    func failed(_ tag: UInt64, _ failure: RequestFailure, _ past: CallPast) {
-        take(.failure(failure))
+    func didRespond(_ tag: UInt64, _ message: [UInt8], _ context: RequestContext) {
+        completion(.success(message))
+    }
+    func didFail(_ tag: UInt64, _ failure: RequestFailure, _ context: RequestContext) {
+        completion(.failure(failure))
     }
 }

@@ -20,7 +20,7 @@ final class ReplicaLoop: @unchecked Sendable {
     }
 
     /// A request in progress.
-    private struct Call {
+    private struct PendingRequest {
         let caller: any ReplicaCaller
         let tag: UInt64
         let timeoutMicroseconds: Microseconds?
@@ -31,14 +31,14 @@ final class ReplicaLoop: @unchecked Sendable {
         let account: ClientAccount?
         let cost: Int
 
-        func past(_ wait: Answer.Wait = .none) -> CallPast {
-            CallPast(request: request, principal: principal, wait: wait)
+        func context(_ wait: ClientResponse.Wait = .none) -> RequestContext {
+            RequestContext(request: request, principal: principal, wait: wait)
         }
     }
 
-    /// For a larger message, only the first `keptRequestBytes` are retained for logging.
+    /// For a larger message, only the first `truncatedRequestBytes` are retained for logging.
     private static let wholeRequestBytes = 4 << 10
-    private static let keptRequestBytes = 512
+    private static let truncatedRequestBytes = 512
 
     let loop: EventLoop
     @exclusivity(unchecked) private var replica: Replica
@@ -71,27 +71,28 @@ final class ReplicaLoop: @unchecked Sendable {
     @exclusivity(unchecked) private var hasCancellations: Bool = false
     private var knownLeader: MemberID?
     /// Request counters, which the request handlers update.
-    let callCounts = CallCounts()
+    let requestCounts = RequestCounts()
     /// The number of leader changes that this member has seen.
     private(set) var leaderChangeCount: UInt64 = 0
     /// Whether the last snapshot failed for lack of disk space. Its retries are not logged
     /// individually.
-    private var hasNoRoomForSnapshots = false
+    private var isSnapshotOutOfSpace = false
     @exclusivity(unchecked) private var entryTimes = EntryTimes()
     private var lag: ReplicationLag = ReplicationLag()
     private var nextLagSample: Microseconds = 0
     private static let lagSampleMicroseconds: Microseconds = 50_000
-    private let valueDesk: ValueDesk
+    private let validator: ValueValidator
     @exclusivity(unchecked) private var reservedKeysState: ReservedKeysState?
     @exclusivity(unchecked) private var timer: (deadline: Microseconds, task: Scheduled<Void>)?
     private let started = NIODeadline.now()
-    @exclusivity(unchecked) private var calls = NumberedRing<Call>(firstNumber: 1)
+    @exclusivity(unchecked) private var pendingRequests = NumberedRing<PendingRequest>(
+        firstNumber: 1)
     private var watchers: [WatchStreamID: any ReplicaWatcher] = [:]
     private var nextWatchStreamID: WatchStreamID = 1
     /// When to read the wall clock next. Between readings it is assumed to advance with the
     /// monotonic clock.
-    @exclusivity(unchecked) private var nextLookAtWall: Microseconds = 0
-    private static let wallLookMicroseconds: Microseconds = 1_000_000
+    @exclusivity(unchecked) private var nextWallClockRead: Microseconds = 0
+    private static let wallClockIntervalMicroseconds: Microseconds = 1_000_000
 
     init(
         recovered: RecoveredReplica, configuration: ServerConfiguration,
@@ -110,8 +111,8 @@ final class ReplicaLoop: @unchecked Sendable {
         self.audit = audit
         self.logger = logger
         self.stop = stop
-        let valueDesk = ValueDesk(loop: loop, logger: logger)
-        self.valueDesk = valueDesk
+        let valueDesk = ValueValidator(loop: loop, logger: logger)
+        self.validator = valueDesk
         var settings = MemoryLimit.current.applied(
             to: configuration.replica, clientBytes: configuration.clientMemoryBytes, logger: logger)
         settings.maxRequestBytes = configuration.maxRequestBytes
@@ -169,14 +170,17 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// Authorizes a request against this member's state. Returns the error, or nil if it is
     /// allowed.
-    func refusal(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
-        replica.isAuthEnabled ? replica.refusal(of: principal, needsRoot: needsRoot) : nil
+    func authorizationError(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
+        replica.isAuthEnabled
+            ? replica.authorizationError(of: principal, needsRoot: needsRoot) : nil
     }
 
     /// Authorizes a transaction's writes against this member's state. Returns the error, or nil if
     /// they are allowed.
-    private func refusal(of principal: Principal?, writing transaction: TxnRequest) -> EtcdError? {
-        if let refusal = refusal(of: principal, needsRoot: false) { return refusal }
+    private func authorizationError(of principal: Principal?, writing transaction: TxnRequest)
+        -> EtcdError?
+    {
+        if let refusal = authorizationError(of: principal, needsRoot: false) { return refusal }
         return replica.allows(transaction, to: principal) ? nil : .permissionDenied
     }
 
@@ -194,7 +198,7 @@ final class ReplicaLoop: @unchecked Sendable {
     // MARK: - Events
 
     /// The number of requests in progress.
-    var callCount: Int { calls.count }
+    var pendingRequestCount: Int { pendingRequests.count }
 
     /// Submits a request to the replica, and delivers the outcome to `caller`. All requests of one
     /// turn of the loop form one batch.
@@ -211,14 +215,15 @@ final class ReplicaLoop: @unchecked Sendable {
         timeoutMicroseconds: Microseconds? = nil, for caller: any ReplicaCaller, tag: UInt64 = 0
     ) -> RequestID {
         let shown =
-            body.count > Self.wholeRequestBytes ? Array(body.prefix(Self.keptRequestBytes)) : body
+            body.count > Self.wholeRequestBytes
+            ? Array(body.prefix(Self.truncatedRequestBytes)) : body
         let cost: Int = ClientAccount.cost(ofRequestBytes: body.count)
         account?.chargeRequest(cost)
-        let id = calls.append(
-            Call(
+        let id = pendingRequests.append(
+            PendingRequest(
                 caller: caller, tag: tag, timeoutMicroseconds: timeoutMicroseconds,
                 request: shown, principal: principal, account: account, cost: cost))
-        let wantsOrigin = replica.isAuthEnabled || !note.isEmpty || replica.keepsPrograms
+        let wantsOrigin = replica.isAuthEnabled || !note.isEmpty || replica.retainsAutomaticChanges
         var request = ClientRequest(
             id: id, kind: kind, body: body, principal: principal,
             extras: !wantsOrigin ? [] : note.isEmpty ? origin() : note + origin(),
@@ -234,19 +239,19 @@ final class ReplicaLoop: @unchecked Sendable {
     }
 
     @inline(__always)
-    private func removeCall(_ request: RequestID) -> Call? {
-        guard let call = calls.remove(request) else { return nil }
+    private func removePending(_ request: RequestID) -> PendingRequest? {
+        guard let call = pendingRequests.remove(request) else { return nil }
         call.account?.chargeRequest(-call.cost)
         return call
     }
 
     private func validate(_ request: ClientRequest) {
-        guard calls[request.id] != nil else { return }
-        valueDesk.validate(request) { [unowned self] result in
+        guard pendingRequests[request.id] != nil else { return }
+        validator.validate(request) { [unowned self] result in
             switch result {
             case .success(let validated): submit(validated)
             case .failure(let failure):
-                carryOut(.fail(request.id, failure))
+                execute(.fail(request.id, failure))
                 outlets?.turnEnded()
             }
         }
@@ -254,11 +259,13 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// Checks values against this member's validation rules without writing them, and responds with
     /// the failures.
-    func checkValues(_ message: [UInt8], for call: WaitingCall) {
+    func checkValues(_ message: [UInt8], for call: DeferredRequest) {
         do throws(EtcdError) {
             let values = try ValueCheckRequest(message)
-            if let refusal = refusal(of: call.principal, writing: values.puts) { throw refusal }
-            valueDesk.check(values, header: replica.status.header(), for: call)
+            if let refusal = authorizationError(of: call.principal, writing: values.puts) {
+                throw refusal
+            }
+            validator.check(values, header: replica.status.header(), for: call)
         } catch {
             call.fail(error)
         }
@@ -266,16 +273,16 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// Cancels a request. Returns nil if it has already completed.
     @discardableResult
-    func cancel(_ request: RequestID) -> (tag: UInt64, past: CallPast)? {
-        guard let call = removeCall(request) else { return nil }
-        valueDesk.cancel(request)
+    func cancel(_ request: RequestID) -> (tag: UInt64, past: RequestContext)? {
+        guard let call = removePending(request) else { return nil }
+        validator.cancel(request)
         hasCancellations = true
         submit(.cancelled(request))
-        return (call.tag, call.past())
+        return (call.tag, call.context())
     }
 
     /// Splits a request's duration into steps. Times are in nanoseconds of the system clock.
-    func steps(of wait: Answer.Wait, from begin: UInt64, to end: UInt64) -> [CallStep] {
+    func steps(of wait: ClientResponse.Wait, from begin: UInt64, to end: UInt64) -> [RequestStep] {
         entryTimes.steps(
             of: wait, from: begin, to: end, loopBegan: started.uptimeNanoseconds)
     }
@@ -309,10 +316,10 @@ final class ReplicaLoop: @unchecked Sendable {
         loop.preconditionInEventLoop()
         isTurnScheduled = false
         let clock = NIODeadline.now()
-        callCounts.turnBegan = clock.uptimeNanoseconds
+        requestCounts.turnBegan = clock.uptimeNanoseconds
         let time = microseconds(at: clock)
-        if time >= nextLookAtWall {
-            nextLookAtWall = time + Self.wallLookMicroseconds
+        if time >= nextWallClockRead {
+            nextWallClockRead = time + Self.wallClockIntervalMicroseconds
             replica.handle(.wallClock(WallClock.now), now: time, into: &effects)
         }
         swap(&events, &spareEvents)
@@ -320,22 +327,22 @@ final class ReplicaLoop: @unchecked Sendable {
         spareEvents.removeAll(keepingCapacity: true)
         if !requests.isEmpty {
             // A cancellation has been handled above, so its request must not be queued after it.
-            if hasCancellations { requests.removeAll { calls[$0.id] == nil } }
+            if hasCancellations { requests.removeAll { pendingRequests[$0.id] == nil } }
             let batch = requests
             requests.removeAll(keepingCapacity: true)
             replica.handle(.requests(batch), now: time, into: &effects)
         }
         hasCancellations = false
-        if replica.reservedKeysState != reservedKeysState { readRules() }
-        entryTimes.note(replica.progress, at: clock.uptimeNanoseconds)
-        carryOut()
+        if replica.reservedKeysState != reservedKeysState { loadValidationRules() }
+        entryTimes.record(replica.progress, at: clock.uptimeNanoseconds)
+        executeEffects()
         armTimer()
     }
 
     /// Passes the current validation rules to the validator.
-    private func readRules() {
+    private func loadValidationRules() {
         reservedKeysState = replica.reservedKeysState
-        valueDesk.take(replica.storedRules())
+        validator.load(replica.storedValidationRules())
     }
 
     private func armTimer() {
@@ -367,10 +374,10 @@ final class ReplicaLoop: @unchecked Sendable {
 
     // MARK: - Effects
 
-    private func carryOut() {
+    private func executeEffects() {
         while !effects.isEmpty {
             swap(&effects, &spareEffects)
-            for effect in spareEffects { carryOut(effect) }
+            for effect in spareEffects { execute(effect) }
             spareEffects.removeAll(keepingCapacity: true)
         }
         // Send to peers first, because they still have to write. Then start the local disk, and
@@ -382,31 +389,31 @@ final class ReplicaLoop: @unchecked Sendable {
         }
         outlets?.turnEnded()
         audit?.flushIfDue()
-        logWriter.noteTimeAhead()
+        logWriter.updateModificationTimeAhead()
     }
 
-    private func carryOut(_ effect: ReplicaEffect) {
+    private func execute(_ effect: ReplicaEffect) {
         switch effect {
         case .respond(let answers):
-            for answer in answers {
-                guard let call = removeCall(answer.request) else { continue }
-                call.caller.answered(
-                    call.tag, answer.message, call.past(answer.wait))
+            for response in answers {
+                guard let call = removePending(response.request) else { continue }
+                call.caller.didRespond(
+                    call.tag, response.message, call.context(response.wait))
             }
         case .readRange(let request, let range, let view):
-            guard let caller = calls[request]?.caller as? any RangeStreamingCaller else {
-                return readAside(range, on: view, for: request)
+            guard let caller = pendingRequests[request]?.caller as? any RangeStreamingCaller else {
+                return readOffLoop(range, on: view, for: request)
             }
-            guard let call = removeCall(request) else { return }
-            caller.answered(
+            guard let call = removePending(request) else { return }
+            caller.didRespond(
                 call.tag,
                 with: PendingRange(
                     request: request, range: range, view: view,
                     timeoutMicroseconds: call.timeoutMicroseconds),
-                call.past())
+                call.context())
         case .fail(let request, let failure):
-            guard let call = removeCall(request) else { return }
-            call.caller.failed(call.tag, failure, call.past())
+            guard let call = removePending(request) else { return }
+            call.caller.didFail(call.tag, failure, call.context())
         case .sendPeer(let peer, let frame): peers.send(frame, to: peer)
         case .peerTooOld(let peer): peers.tooOld(peer)
         case .peerFault(let peer, let fault): peers.fault(fault, of: peer)
@@ -416,7 +423,7 @@ final class ReplicaLoop: @unchecked Sendable {
             let watcher = watchers[stream]
             closeWatch(stream)
             watcher?.watchFailed(error)
-        case .doubtChanged(let reason):
+        case .corruptionAlarmChanged(let reason):
             if let reason {
                 logger.critical("this member has stopped serving requests: \(reason)")
             } else {
@@ -436,9 +443,9 @@ final class ReplicaLoop: @unchecked Sendable {
                 "transferring leadership to a member with a higher priority",
                 metadata: ["to": "\(String(target, radix: 16))"])
         case .validate(let request): validate(request)
-        case .checkAgain(var request):
+        case .revalidate(var request):
             // The current validation rules have been loaded by now.
-            guard let call = calls[request.id] else { return }
+            guard let call = pendingRequests[request.id] else { return }
             request.client = call.account?.id ?? 0
             submit(request)
         case .diskStalled(true):
@@ -450,8 +457,8 @@ final class ReplicaLoop: @unchecked Sendable {
         case .diskStalled(false): logger.notice("the disk is no longer stalled")
         case .membersChanged:
             peers.membersChanged(status)
-        case .compacting(let compaction): tell(of: compaction)
-        case .roomChanged(let shortage): roomChanged(shortage)
+        case .compacting(let compaction): log(compaction)
+        case .diskSpaceChanged(let shortage): diskSpaceChanged(shortage)
         case .audit(let entries): audit?.add(entries)
         case .stop(let failure): stop(failure)
         }
@@ -459,16 +466,17 @@ final class ReplicaLoop: @unchecked Sendable {
 
     /// Reads a large range off the loop for one of the server's own requests. These may visit many
     /// keys but return few, as for a long lock queue.
-    private func readAside(_ range: LargeResponse, on view: StoreView, for request: RequestID) {
-        guard calls[request] != nil else { return }
+    private func readOffLoop(_ range: LargeResponse, on view: StoreView, for request: RequestID) {
+        guard pendingRequests[request] != nil else { return }
         storeThread.submit { _ in
             let result = Result { () throws(EtcdError) in try range.encodeAll(on: view) }
             self.loop.execute {
-                guard let call = self.removeCall(request) else { return }
+                guard let call = self.removePending(request) else { return }
                 switch result {
-                case .success(let message): call.caller.answered(call.tag, message, call.past())
+                case .success(let message):
+                    call.caller.didRespond(call.tag, message, call.context())
                 case .failure(let error):
-                    call.caller.failed(call.tag, RequestFailure(error), call.past())
+                    call.caller.didFail(call.tag, RequestFailure(error), call.context())
                 }
                 self.outlets?.turnEnded()
             }
@@ -491,28 +499,28 @@ final class ReplicaLoop: @unchecked Sendable {
     }
 
     private func write(_ job: SnapshotJob) {
-        let level: Logger.Level = hasNoRoomForSnapshots ? .debug : .info
+        let level: Logger.Level = isSnapshotOutOfSpace ? .debug : .info
         logger.log(
             level: level, "writing a snapshot", metadata: ["index": "\(job.base.index)"])
         snapshotDisk.submit { disk in
             let outcome = job.run(on: &disk)
             self.loop.execute {
-                self.tell(of: outcome)
+                self.log(outcome)
                 self.submit(.snapshotWritten(outcome))
             }
         }
     }
 
-    private func tell(of outcome: SnapshotOutcome) {
+    private func log(_ outcome: SnapshotOutcome) {
         switch outcome {
         case .written(let index, let byteCount):
-            hasNoRoomForSnapshots = false
+            isSnapshotOutOfSpace = false
             logger.info(
                 "snapshot written", metadata: ["index": "\(index)", "bytes": "\(byteCount)"])
         case .failed(_, let error):
             // Any other error stops the member, which logs it then.
-            guard error.kind == .noSpace, !hasNoRoomForSnapshots else { return }
-            hasNoRoomForSnapshots = true
+            guard error.kind == .noSpace, !isSnapshotOutOfSpace else { return }
+            isSnapshotOutOfSpace = true
             logger.warning(
                 """
                 not enough disk space for a snapshot; the log grows until a retry succeeds; \
@@ -521,7 +529,7 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    private func tell(of compaction: Compaction) {
+    private func log(_ compaction: Compaction) {
         let metadata: Logger.Metadata = [
             "revision": "\(compaction.revision)", "used": "\(compaction.logicalBytes)",
             "quota": "\(compaction.quotaBytes)",
@@ -545,7 +553,7 @@ final class ReplicaLoop: @unchecked Sendable {
         }
     }
 
-    private func roomChanged(_ shortage: DiskError?) {
+    private func diskSpaceChanged(_ shortage: DiskError?) {
         if let shortage {
             logger.error(
                 """

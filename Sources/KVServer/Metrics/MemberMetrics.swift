@@ -13,7 +13,7 @@ import Replica
 struct MemberMetrics {
     let replica: ReplicaLoop
     let peers: PeerNetwork
-    let host: HostWatch
+    let host: HostMonitor
     let logWriter: LogWriter
     /// Nil if tracing is disabled.
     let tracer: Tracer?
@@ -32,11 +32,11 @@ struct MemberMetrics {
         addTraffic(service, to: &text)
         addOverload(status, service.budget, to: &text)
         addPlacement(to: &text)
-        Self.add(replica.callCounts, to: &text)
+        Self.add(replica.requestCounts, to: &text)
         text.add(.exportedSpans, tracer?.exportedSpans)
         text.add(.droppedSpans, tracer?.droppedSpans)
         text.add(.certificateExpiry, host.certificates().map { (["use": $0.use], $0.notAfter) })
-        ProcessNumbers().add(to: &text)
+        ProcessStats().add(to: &text)
         return text.bytes
     }
 
@@ -48,10 +48,10 @@ struct MemberMetrics {
         text.add(.proposalsCommitted, status.commitIndex)
         text.add(.proposalsApplied, status.appliedIndex)
         text.add(.proposalsPending, UInt64(status.pendingWrites))
-        text.add(.proposalsFailed, replica.callCounts.failedWrites)
+        text.add(.proposalsFailed, replica.requestCounts.failedWrites)
         text.add(.serverVersion, [(["server_version": Version.etcdAPI], 1)])
         text.add(.buildInfo, [(["version": Release.version, "commit": Release.commit ?? ""], 1)])
-        text.add(.clusterVersion, UInt64(status.rulesVersion))
+        text.add(.clusterVersion, UInt64(status.clusterVersion))
         text.add(.term, status.term)
         text.add(.revision, UInt64(clamping: status.revision))
         text.add(
@@ -69,8 +69,8 @@ struct MemberMetrics {
         text.add(.databaseSizeInUse, status.logicalBytes)
         // Alerting rules divide by the quota, so omit it when there is none instead of reporting 0.
         text.add(.quota, status.quotaBytes == .max ? nil : status.quotaBytes)
-        text.add(.historySize, status.historyBytes)
-        text.add(.keptSize, status.keptBytes)
+        text.add(.revisionHistorySize, status.historyBytes)
+        text.add(.changeHistorySize, status.changeHistoryBytes)
         text.add(.leaseSize, status.leaseBytes)
         let syncs = logWriter.syncTimes.histogram
         text.add(.logSyncs, syncs)
@@ -121,18 +121,18 @@ struct MemberMetrics {
 
     /// Adds every series even while it is zero, as etcd does. Queries compute open requests as
     /// started minus handled, and return nothing if either series is missing.
-    private static func add(_ counts: CallCounts, to text: inout MetricsText) {
+    private static func add(_ counts: RequestCounts, to text: inout MetricsText) {
         text.add(
-            .callsStarted, methods.map { ($0.labels, counts.startedCount($0.method)) })
+            .requestsStarted, methods.map { ($0.labels, counts.startedCount($0.method)) })
         text.add(
-            .callsHandled,
+            .requestsHandled,
             methods.flatMap { method in
                 method.endings.map { ($0.labels, counts.endedCount(method.method, $0.code)) }
             })
         text.add(
-            .callTimes,
+            .requestLatency,
             methods.filter { $0.isUnary && $0.isServed }
-                .map { ($0.labels, counts.times($0.method)) })
+                .map { ($0.labels, counts.latencies($0.method)) })
     }
 
     private struct Method {
@@ -153,7 +153,7 @@ struct MemberMetrics {
                 case (true, true): "bidi_stream"
                 }
             isUnary = type == "unary"
-            isServed = ServedCall(method) != nil
+            isServed = RequestRoute(method) != nil
             let parts = method.path.split(separator: "/").map(String.init)
             labels = ["grpc_type": type, "grpc_service": parts[0], "grpc_method": parts[1]]
             endings = (isServed ? GRPCStatusCode.allCases : [.unimplemented]).map { code in
@@ -169,7 +169,7 @@ struct MemberMetrics {
     private static let methods = RPCMethod.allCases.map(Method.init)
 }
 
-extension CallCounts {
+extension RequestCounts {
     /// The number of writes that were cancelled, timed out or failed as unavailable.
     fileprivate var failedWrites: UInt64 {
         let writes: [RPCMethod] = [.put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke]
@@ -181,7 +181,7 @@ extension CallCounts {
 }
 
 /// This process's statistics from `/proc/self/stat`.
-private struct ProcessNumbers {
+private struct ProcessStats {
     /// Field positions in `/proc/self/stat`, counted after the program name, which may contain
     /// spaces.
     private enum Field {

@@ -69,13 +69,13 @@ extension Metric {
 
     // MARK: - Requests, with the standard gRPC metric names
 
-    static let callsStarted = Metric(
+    static let requestsStarted = Metric(
         .counter, "grpc_server_started_total",
         "Requests started, over gRPC or the JSON gateway.")
-    static let callsHandled = Metric(
+    static let requestsHandled = Metric(
         .counter, "grpc_server_handled_total",
         "Requests completed, by status code; started minus handled is the number in progress.")
-    static let callTimes = Metric(
+    static let requestLatency = Metric(
         .histogram, "grpc_server_handling_seconds",
         "Latency of unary requests, from the request message to the response.")
 
@@ -112,10 +112,10 @@ extension Metric {
     static let peerLagTime: Metric = Metric(
         .gauge, "martlet_peer_lag_seconds",
         "Age of the oldest committed entry not yet durable on another member; leader only.")
-    static let historySize = Metric(
+    static let revisionHistorySize = Metric(
         .gauge, "martlet_history_bytes",
         "Bytes of the space quota used by the revision history, which compaction frees.")
-    static let keptSize = Metric(
+    static let changeHistorySize = Metric(
         .gauge, "martlet_kept_changes_bytes",
         "Size of the change history, which is outside the space quota and at most a tenth of it.")
     static let leaseSize = Metric(

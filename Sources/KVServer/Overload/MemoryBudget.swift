@@ -51,7 +51,7 @@ final class MemoryBudget {
 
     private let loop: any EventLoop
     private let logger: Logger
-    private let tellReplica: (ReplicaEvent) -> Void
+    private let notifyReplica: (ReplicaEvent) -> Void
     private var accounts: [ClientID: ClientAccount] = [:]
     private var nextID: ClientID = 1
     private var shareBytes: Int = .max
@@ -61,10 +61,10 @@ final class MemoryBudget {
 
     init(
         limitBytes: Int, loop: any EventLoop, logger: Logger,
-        tellReplica: @escaping (ReplicaEvent) -> Void
+        notifyReplica: @escaping (ReplicaEvent) -> Void
     ) {
         (self.limitBytes, self.loop, self.logger) = (limitBytes, loop, logger)
-        self.tellReplica = tellReplica
+        self.notifyReplica = notifyReplica
     }
 
     var throttledCount: Int {
@@ -116,7 +116,7 @@ final class MemoryBudget {
         // Hysteresis keeps waiting work from starting and stopping with each response.
         if isFull ? usedBytes < limitBytes - limitBytes / 8 : usedBytes >= limitBytes {
             isFull.toggle()
-            tellReplica(.memoryFull(isFull))
+            notifyReplica(.memoryFull(isFull))
         }
         throttle(account)
     }
@@ -133,7 +133,7 @@ final class MemoryBudget {
         let pausesOutput: Bool = account.outputBytes > share
         if pausesOutput != account.throttle.pausesOutput {
             account.throttle.pausesOutput = pausesOutput
-            tellReplica(pausesOutput ? .clientPaused(account.id) : .clientResumed(account.id))
+            notifyReplica(pausesOutput ? .clientPaused(account.id) : .clientResumed(account.id))
         }
         if account.partialBytes == 0 || account.requestBytes > Self.lightBytes {
             account.throttle.hasPass = false

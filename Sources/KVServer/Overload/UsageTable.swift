@@ -73,7 +73,7 @@ final class UsageTable {
         return row
     }
 
-    func noteRenewal(of lease: Int64, in row: Row) {
+    func recordRenewal(of lease: Int64, in row: Row) {
         guard leaseCount < Self.maxLeases, row.leases.current.insert(lease).inserted else { return }
         leaseCount += 1
         scheduleRotation()

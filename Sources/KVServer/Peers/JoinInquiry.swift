@@ -6,23 +6,23 @@ import SocketTransport
 enum JoinInquiry {
     /// The outcome of an inquiry.
     enum Reply: Equatable, Sendable {
-        case answer(PeerJoin.Answer)
+        case response(PeerJoin.Response)
         /// The peer closed the connection without responding. Release `00d0c9c` does this, and so
         /// does a member that is about to start listening.
-        case silence
+        case closed
         /// The peer was unreachable or timed out.
-        case nothing
+        case unreachable
     }
 
     /// - Parameter peerURLs: The peer URLs of the inquiring member.
-    static func ask(
+    static func send(
         _ member: Endpoint, for peerURLs: [String], by dialer: PeerDialer
     ) -> EventLoopFuture<Reply> {
         dialer.exchange(PeerJoin(peerURLs: peerURLs).encoded(), with: member).map {
             switch $0 {
-            case .response(let frame): PeerJoin.Answer(frame).map(Reply.answer) ?? .silence
-            case .closed: .silence
-            case .unreachable: .nothing
+            case .response(let frame): PeerJoin.Response(frame).map(Reply.response) ?? .closed
+            case .closed: .closed
+            case .unreachable: .unreachable
             }
         }
     }
@@ -32,16 +32,16 @@ enum JoinInquiry {
     static func clusterID(of member: Endpoint, by dialer: PeerDialer) -> EventLoopFuture<UInt64?> {
         // A response includes the cluster ID only for a known URL. Otherwise it lists the known
         // URLs.
-        ask(member, for: [member.description], by: dialer).flatMap { reply in
-            guard case .answer(.unknown(let known)) = reply else {
+        send(member, for: [member.description], by: dialer).flatMap { reply in
+            guard case .response(.unknown(let known)) = reply else {
                 return dialer.loop.makeSucceededFuture(reply)
             }
-            return ask(member, for: known, by: dialer)
+            return send(member, for: known, by: dialer)
         }.map { (reply: Reply) -> UInt64? in
             switch reply {
-            case .answer(.taken(let occupant)): occupant.clusterID
-            case .answer(.welcome(let clusterID, _, _)): clusterID
-            case .answer(.unknown), .answer(.founding), .silence, .nothing: nil
+            case .response(.taken(let occupant)): occupant.clusterID
+            case .response(.welcome(let clusterID, _, _)): clusterID
+            case .response(.unknown), .response(.bootstrapping), .closed, .unreachable: nil
             }
         }
     }

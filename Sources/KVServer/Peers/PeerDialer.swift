@@ -25,7 +25,7 @@ final class PeerDialer: @unchecked Sendable {
         self.loop = loop
         self.tls = tls
         self.logger = logger
-        tls?.changed = { change in logger?.tell(change, for: "connecting to members") }
+        tls?.changed = { change in logger?.logCertificates(change, for: "connecting to members") }
     }
 
     /// Connects to a peer. Call this on the loop; the callbacks receive the frames there.
@@ -34,26 +34,28 @@ final class PeerDialer: @unchecked Sendable {
     ///   which detects a peer that has vanished. The timeout also applies while the peer's receive
     ///   buffer is full, so the peer must be able to drain it within this time.
     func connect(
-        to endpoint: Endpoint, patience: TimeAmount? = nil,
+        to endpoint: Endpoint, ackTimeout: TimeAmount? = nil,
         _ callbacks: PeerFrameHandler.Callbacks
     ) -> EventLoopFuture<SocketChannel> {
         if endpoint.isSecure, tls == nil {
             let failure = TLSFailure(
                 "this member has no peer certificate; set --peer-cert-file and --peer-key-file"
             )
-            note(failure, endpoint)
+            logFailure(failure, endpoint)
             return loop.makeFailedFuture(failure)
         }
         return SocketConnector.connect(
             host: endpoint.host, port: endpoint.port, timeout: timeouts.connect,
-            patience: patience ?? timeouts.acknowledgement, loop: loop
+            ackTimeout: ackTimeout ?? timeouts.acknowledgement, loop: loop
         ) { [self] channel in
             if endpoint.isSecure, let tls { try secure(channel, tls, endpoint) }
             try channel.pipeline.syncOperations.addHandler(PeerFrameHandler(callbacks))
-        }.always { [self] in noteResolution(of: endpoint, $0) }
+        }.always { [self] in logResolutionFailure(of: endpoint, $0) }
     }
 
-    private func noteResolution(of endpoint: Endpoint, _ result: Result<SocketChannel, any Error>) {
+    private func logResolutionFailure(
+        of endpoint: Endpoint, _ result: Result<SocketChannel, any Error>
+    ) {
         guard case .failure(let error as ConnectError) = result, let reason = error.resolution
         else {
             unresolvedHosts.remove(endpoint.host)
@@ -106,14 +108,14 @@ final class PeerDialer: @unchecked Sendable {
         ) { [self] result in
             switch result {
             case .success: failures[endpoint] = nil
-            case .failure(let failure): note(failure, endpoint)
+            case .failure(let failure): logFailure(failure, endpoint)
             }
         }
     }
 
     var material: TLSMaterial? { tls?.current }
 
-    private func note(_ failure: TLSFailure, _ endpoint: Endpoint) {
+    private func logFailure(_ failure: TLSFailure, _ endpoint: Endpoint) {
         guard failures[endpoint] != failure.description else { return }
         failures[endpoint] = failure.description
         logger?.error(

@@ -11,12 +11,12 @@ enum PeerFraming {
     static func append(_ payload: [UInt8], to buffer: inout ByteBuffer) {
         // Write the frame in one call, because each buffer access costs an exclusivity check.
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: payload.count + headerBytes) {
-            room in
+            destination in
             payload.withUnsafeBytes { payload in
                 let checksum = CRC32C.extend(0, over: payload)
-                room.store(littleEndian: UInt32(payload.count), at: 0)
-                room.store(littleEndian: checksum, at: 4)
-                UnsafeMutableRawBufferPointer(rebasing: room[headerBytes...])
+                destination.store(littleEndian: UInt32(payload.count), at: 0)
+                destination.store(littleEndian: checksum, at: 4)
+                UnsafeMutableRawBufferPointer(rebasing: destination[headerBytes...])
                     .copyBytes(from: payload)
             }
             return payload.count + headerBytes
@@ -31,7 +31,7 @@ enum PeerFraming {
 }
 
 /// Splits a connection's bytes into frames. Each byte is copied once, into its frame.
-struct PeerFrameCutter {
+struct PeerFrameDecoder {
     /// The result of parsing the received bytes.
     enum Next {
         case frame([UInt8])
@@ -42,7 +42,7 @@ struct PeerFrameCutter {
 
     /// The most capacity reserved in advance, because a peer may announce a large frame and never
     /// send it.
-    private static let maxRoomAhead = 1 << 20
+    private static let maxReservedBytes = 1 << 20
 
     /// The bytes of a partly received header.
     private var header = ByteBuffer()
@@ -55,7 +55,7 @@ struct PeerFrameCutter {
                 return .malformed(reason: "a frame length of \(length) bytes exceeds the limit")
             }
             frame = ([], Int(length), checksum)
-            frame!.payload.reserveCapacity(min(Int(length), Self.maxRoomAhead))
+            frame!.payload.reserveCapacity(min(Int(length), Self.maxReservedBytes))
         }
         let count = min(frame!.missing, received.readableBytes)
         received.withUnsafeReadableBytes {
@@ -111,7 +111,7 @@ final class PeerFrameHandler: ChannelInboundHandler {
     }
 
     private let callbacks: Callbacks
-    @exclusivity(unchecked) private var cutter = PeerFrameCutter()
+    @exclusivity(unchecked) private var cutter = PeerFrameDecoder()
 
     init(_ callbacks: Callbacks) { self.callbacks = callbacks }
 

@@ -30,7 +30,7 @@ struct PeerHello: Equatable, Sendable {
     var receiver: MemberID
     var directoryID: DirectoryID
     var incarnation: UInt64
-    var abilities = PeerAbilities.all
+    var abilities = PeerFeatures.all
     /// The sender's peer URL; empty if it sent none.
     var url = ""
     /// The sender's record of the receiver's data directory.
@@ -92,7 +92,7 @@ struct PeerHello: Equatable, Sendable {
         receiver = numbers[2]
         directoryID = DirectoryID(high: numbers[3], low: numbers[4])
         incarnation = numbers[5]
-        abilities = PeerAbilities(
+        abilities = PeerFeatures(
             rawValue: frame.readInteger(endianness: .little, as: UInt32.self) ?? 0)
         guard let length = frame.readInteger(endianness: .little, as: UInt32.self) else { return }
         guard let bytes = frame.readBytes(length: Int(length)),
@@ -113,7 +113,7 @@ struct PeerHello: Equatable, Sendable {
 enum PeerWelcome: Equatable, Sendable {
     case welcome(
         version: UInt16, incarnation: UInt64, profile: PeerProfile, record: DirectoryRecord?)
-    case refused(reason: String)
+    case rejected(reason: String)
     /// The sender of the hello has been permanently removed from the cluster.
     case removed
 
@@ -124,10 +124,10 @@ enum PeerWelcome: Equatable, Sendable {
             buffer.writeInteger(UInt8(0))
             buffer.writeInteger(version, endianness: .little)
             buffer.writeInteger(incarnation, endianness: .little)
-            buffer.writeInteger(profile.abilities.rawValue, endianness: .little)
+            buffer.writeInteger(profile.features.rawValue, endianness: .little)
             buffer.writeInteger(profile.quotaBytes ?? 0, endianness: .little)
             if let record { buffer.writeBytes(record.encode()) }
-        case .refused(let reason):
+        case .rejected(let reason):
             buffer.writeInteger(UInt8(1))
             buffer.writeString(reason)
         case .removed: buffer.writeInteger(UInt8(2))
@@ -148,10 +148,10 @@ enum PeerWelcome: Equatable, Sendable {
             self = .welcome(
                 version: version, incarnation: incarnation,
                 profile: PeerProfile(
-                    abilities: PeerAbilities(rawValue: abilities),
+                    features: PeerFeatures(rawValue: abilities),
                     quotaBytes: quota == 0 ? nil : quota),
                 record: DirectoryRecord.decode(ArraySlice(frame.readableBytesView)))
-        case 1: self = .refused(reason: String(buffer: frame))
+        case 1: self = .rejected(reason: String(buffer: frame))
         case 2: self = .removed
         default: return nil
         }

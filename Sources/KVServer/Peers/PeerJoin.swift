@@ -39,7 +39,7 @@ struct PeerJoin: Equatable, Sendable {
     }
 
     /// The response to a join request. Layout: kind u8, then the fields in order.
-    enum Answer: Equatable, Sendable {
+    enum Response: Equatable, Sendable {
         /// The member was added and has never been started.
         case welcome(clusterID: UInt64, memberID: MemberID, membership: MembershipRecord)
         /// No member has any of the requested URLs. `members` lists the members' URLs.
@@ -48,7 +48,7 @@ struct PeerJoin: Equatable, Sendable {
         case taken(Occupant)
         /// The responder has no data either, and will bootstrap with these IDs once all peers
         /// respond.
-        case founding(clusterID: UInt64, memberID: MemberID)
+        case bootstrapping(clusterID: UInt64, memberID: MemberID)
 
         func encoded() -> [UInt8] {
             var bytes: [UInt8] = []
@@ -68,7 +68,7 @@ struct PeerJoin: Equatable, Sendable {
                 bytes.append(lengthPrefixed: occupant.name.utf8)
                 bytes.append(lengthPrefixed: occupant.directoryID)
                 bytes.append(occupant.hasLeader ? 1 : 0)
-            case .founding(let cluster, let member):
+            case .bootstrapping(let cluster, let member):
                 bytes.append(3)
                 bytes.append(littleEndian: cluster)
                 bytes.append(littleEndian: member)
@@ -78,7 +78,7 @@ struct PeerJoin: Equatable, Sendable {
 
         /// Decodes a response. Returns nil if the frame is malformed.
         init?(_ frame: [UInt8]) {
-            let answer = try? frame[...].parsed { reader throws(MalformedBytes) -> Answer in
+            let response = try? frame[...].parsed { reader throws(MalformedBytes) -> Response in
                 switch try reader.integer(UInt8.self) {
                 case 0:
                     let (cluster, member) = (
@@ -98,13 +98,13 @@ struct PeerJoin: Equatable, Sendable {
                             directoryID: [UInt8](try reader.lengthPrefixed()),
                             hasLeader: try reader.integer(UInt8.self) != 0))
                 case 3:
-                    return .founding(
+                    return .bootstrapping(
                         clusterID: try reader.integer(), memberID: try reader.integer())
                 case let other: throw MalformedBytes("unknown response \(other)")
                 }
             }
-            guard let answer else { return nil }
-            self = answer
+            guard let response else { return nil }
+            self = response
         }
     }
 }

@@ -23,7 +23,7 @@ final class PeerLink {
         /// broke.
         case processGone
         /// The peer rejected this member's hello.
-        case refused
+        case rejected
         /// The peer reported that this member was removed from the cluster.
         case removed
     }
@@ -32,7 +32,7 @@ final class PeerLink {
     /// window is far smaller.
     static let maxUnsentBytes = 64 << 20
     /// The largest send buffer that is retained for reuse.
-    private static let keptBufferBytes = 256 << 10
+    private static let maxRetainedBufferBytes = 256 << 10
     private static let retryDelays: [TimeAmount] = [
         .milliseconds(1), .milliseconds(10), .milliseconds(20), .milliseconds(50),
         .milliseconds(100), .milliseconds(250), .milliseconds(500),
@@ -58,17 +58,17 @@ final class PeerLink {
     private let report: (Report) -> Void
 
     @exclusivity(unchecked) private var channel: SocketChannel?
-    @exclusivity(unchecked) private var isWelcome = false
+    @exclusivity(unchecked) private var isEstablished = false
     private var isKnownToBeGone = false
     private var attempts = 0
     @exclusivity(unchecked) private var unsent = ByteBuffer()
     private var isClosed = false
-    private var lastRefusal = ""
+    private var lastRejection = ""
     /// The link's counters since its creation.
     @exclusivity(unchecked) private(set) var meter = PeerMeter()
     private static let echoInterval = TimeAmount.seconds(1)
     /// The time at which the outstanding echo request was sent.
-    private var askedForEcho: NIODeadline?
+    private var echoSentAt: NIODeadline?
     /// How long the echo has been outstanding, not counting pauses of this process.
     private var silence: TimeAmount = .zero
     /// The multiplier for the echo timeout. It doubles when a silent connection is replaced,
@@ -94,7 +94,7 @@ final class PeerLink {
 
     /// Queues a frame; it is dropped when the link is down. `flush` sends what is queued.
     func send(_ frame: [UInt8]) {
-        guard isWelcome else {
+        guard isEstablished else {
             meter.failures += 1
             return
         }
@@ -102,7 +102,7 @@ final class PeerLink {
     }
 
     func flush() {
-        guard let channel, isWelcome, unsent.readableBytes > 0 else { return }
+        guard let channel, isEstablished, unsent.readableBytes > 0 else { return }
         guard channel.isWritable else {
             logger.warning("the peer has stopped reading; closing the connection to it")
             channel.abort()
@@ -113,16 +113,16 @@ final class PeerLink {
         meter.sentBytes &+= UInt64(bytes.readableBytes)
         channel.writeDirectly(bytes)
         // The bytes have usually been written by now, so the buffer can be reused.
-        guard isWelcome, bytes.capacity <= Self.keptBufferBytes else { return }
+        guard isEstablished, bytes.capacity <= Self.maxRetainedBufferBytes else { return }
         bytes.clear(minimumCapacity: bytes.capacity)
         unsent = bytes
     }
 
     /// Closes the connection to an incompatible peer. The link reconnects, and logs each reason
     /// once.
-    func refuse(_ reason: String) {
-        if reason != lastRefusal { logger.error("\(reason)") }
-        lastRefusal = reason
+    func reject(_ reason: String) {
+        if reason != lastRejection { logger.error("\(reason)") }
+        lastRejection = reason
         channel?.close(promise: nil)
     }
 
@@ -138,7 +138,7 @@ final class PeerLink {
     /// 1. The peer's URL is updated, and this member has not applied the update yet.
     /// 2. The peer restarts at its new URL, and becomes the leader.
     /// 3. This member's responses go to the old URL, so it never learns that the update committed.
-    func noteAnnounced(_ url: Endpoint) {
+    func recordAnnouncedURL(_ url: Endpoint) {
         // Never fall back from TLS to plaintext.
         guard !endpoints.contains(url), url.isSecure || !endpoints[0].isSecure else { return }
         announced = url
@@ -159,11 +159,11 @@ final class PeerLink {
     private var callbacks: PeerFrameHandler.Callbacks {
         PeerFrameHandler.Callbacks(
             active: { [weak self] channel in self?.opened(channel) },
-            frame: { [weak self] channel, frame in self?.answered(channel, frame) },
+            frame: { [weak self] channel, frame in self?.handleFrame(channel, frame) },
             malformed: { [weak self] _, reason in
                 self?.logger.warning("the peer sent a malformed frame: \(reason)")
             },
-            inactive: { [weak self] channel in self?.broke(channel) })
+            inactive: { [weak self] channel in self?.connectionClosed(channel) })
     }
 
     private func opened(_ channel: Channel) {
@@ -176,19 +176,21 @@ final class PeerLink {
         channel.writeAndFlush(PeerFraming.frame(hello().encoded()), promise: nil)
         loop.assumeIsolated().scheduleTask(in: dialer.timeouts.handshake) {
             [weak self, weak channel] in
-            if let self, let channel, self.channel === channel, !isWelcome { self.channel?.abort() }
+            if let self, let channel, self.channel === channel, !isEstablished {
+                self.channel?.abort()
+            }
         }
     }
 
     /// Counts a frame received from the peer on its inbound connection.
-    func noteReceived(byteCount: Int) { meter.receivedBytes &+= UInt64(byteCount) }
+    func countReceived(byteCount: Int) { meter.receivedBytes &+= UInt64(byteCount) }
 
     /// Measures the round-trip time periodically, and replaces the connection if the peer stays
     /// silent, because a proxy may acknowledge bytes that it never delivers.
-    private func askForEcho(on asked: SocketChannel) {
-        guard channel === asked, isWelcome else { return }
-        if askedForEcho == nil {
-            (askedForEcho, silence) = (.now(), .zero)
+    private func sendEcho(on asked: SocketChannel) {
+        guard channel === asked, isEstablished else { return }
+        if echoSentAt == nil {
+            (echoSentAt, silence) = (.now(), .zero)
             send(PeerEcho.frame)
             flush()
         } else {
@@ -202,37 +204,37 @@ final class PeerLink {
         let guarded = NIOLoopBound((self, asked), eventLoop: loop)
         loop.scheduleTask(in: Self.echoInterval) {
             let (link, asked) = guarded.value
-            link.askForEcho(on: asked)
+            link.sendEcho(on: asked)
         }
     }
 
-    private func answered(_ channel: Channel, _ frame: [UInt8]) {
-        if isWelcome, PeerEcho.isEcho(frame), let asked = askedForEcho {
-            askedForEcho = nil
+    private func handleFrame(_ channel: Channel, _ frame: [UInt8]) {
+        if isEstablished, PeerEcho.isEcho(frame), let asked = echoSentAt {
+            echoSentAt = nil
             if silence == .zero { silenceFactor = max(1, silenceFactor / 2) }
             meter.addRoundTrip(nanoseconds: (.now() - asked).nanoseconds)
             return
         }
         switch PeerWelcome(frame) {
         case .welcome(_, _, let profile, let record):
-            isWelcome = true
+            isEstablished = true
             lastWorkingIndex = endpointIndex
             isKnownToBeGone = false
             attempts = 0
             unsent.clear()
             logger.info("connected to peer")
             report(.connected(profile, record: record))
-            askedForEcho = nil
-            if profile.abilities.contains(.echoes), let channel = self.channel {
-                askForEcho(on: channel)
+            echoSentAt = nil
+            if profile.features.contains(.echoes), let channel = self.channel {
+                sendEcho(on: channel)
             }
-        case .refused(let reason):
-            if reason != lastRefusal {
+        case .rejected(let reason):
+            if reason != lastRejection {
                 logger.error("the peer rejected this member: \(reason)")
             }
-            lastRefusal = reason
+            lastRejection = reason
             channel.close(promise: nil)
-            report(.refused)
+            report(.rejected)
         case .removed: report(.removed)
         case nil:
             logger.error("the server at the peer URL is not a Martlet member; check the URL")
@@ -252,13 +254,13 @@ final class PeerLink {
         tryNextEndpoint()
     }
 
-    private func broke(_ channel: Channel) {
+    private func connectionClosed(_ channel: Channel) {
         guard self.channel === channel else { return }
         self.channel = nil
         meter.recentMicroseconds = []
         meter.failures += 1
-        if isWelcome {
-            isWelcome = false
+        if isEstablished {
+            isEstablished = false
             report(.disconnected)
             attempts = 0
             connect()  // Without delay: a refused connection shows that the process died.

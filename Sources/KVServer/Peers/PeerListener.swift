@@ -10,15 +10,15 @@ final class PeerListener {
     /// The decisions and events that the listener delegates to its owner.
     struct Callbacks {
         /// Returns the reason to reject a hello, or nil to accept it.
-        var refusal: (PeerHello) -> String?
+        var rejectionReason: (PeerHello) -> String?
         /// Returns the cluster's record of a member's data directory.
         var record: (MemberID) -> DirectoryRecord?
         /// Called with an accepted hello, before any other frame from its sender.
-        var greeted: (PeerHello) -> Void
+        var helloAccepted: (PeerHello) -> Void
         /// Returns whether a member was permanently removed.
         var isRemoved: (MemberID) -> Bool
         /// Returns the response to a join request with these peer URLs, or nil to send none.
-        var join: ([String]) -> PeerJoin.Answer?
+        var join: ([String]) -> PeerJoin.Response?
         var restore: (RestoreInquiry) -> RestoreRecord?
         var fence: (Fence) -> FenceResponse?
         var frame: (MemberID, [UInt8]) -> Void
@@ -37,14 +37,14 @@ final class PeerListener {
     private var connections: [ObjectIdentifier: Connection] = [:]
     private var mainConnections: [MemberID: ObjectIdentifier] = [:]
     private var servers: [SocketListener] = []
-    private var processes: [MemberID: Processes] = [:]
+    private var incarnations: [MemberID: Incarnations] = [:]
 
     /// The incarnations that have connected as one member.
     ///
     /// A replaced process is normally dead. If a copy of its data directory is running, however,
     /// the two processes would replace each other's connection forever. The incarnation on record
     /// therefore wins, and the older copy exits once it learns of that record.
-    private struct Processes {
+    private struct Incarnations {
         /// The number of former incarnations to retain.
         static let maxFormer = 64
 
@@ -158,11 +158,11 @@ final class PeerListener {
                 callbacks.frame(sender, frame)
             }
         } else {
-            greeted(frame, on: channel, key: key)
+            handleFirstFrame(frame, on: channel, key: key)
         }
     }
 
-    private func greeted(_ frame: [UInt8], on channel: Channel, key: ObjectIdentifier) {
+    private func handleFirstFrame(_ frame: [UInt8], on channel: Channel, key: ObjectIdentifier) {
         if let join = PeerJoin(frame) {
             if let answer = callbacks.join(join.peerURLs) {
                 channel.writeAndFlush(PeerFraming.frame(answer.encoded()), promise: nil)
@@ -191,13 +191,13 @@ final class PeerListener {
             return
         }
         if callbacks.isRemoved(hello.sender) {
-            answer(.removed, on: channel)
+            respond(.removed, on: channel)
             channel.close(promise: nil)
             return
         }
-        if let reason = callbacks.refusal(hello) ?? refusalOfCopy(hello) {
+        if let reason = callbacks.rejectionReason(hello) ?? duplicateProcessRejection(hello) {
             logger.warning("rejecting a peer: \(reason)")
-            answer(.refused(reason: reason), on: channel)
+            respond(.rejected(reason: reason), on: channel)
             channel.close(promise: nil)
             return
         }
@@ -213,23 +213,26 @@ final class PeerListener {
             mainConnections[hello.sender] = key
         case .snapshot:
             guard let receiver = callbacks.snapshot(channel, hello.sender) else {
-                answer(.refused(reason: "another snapshot is already being received"), on: channel)
+                respond(
+                    .rejected(reason: "another snapshot is already being received"), on: channel)
                 channel.close(promise: nil)
                 return
             }
             connections[key]!.receiver = receiver
         }
-        callbacks.greeted(hello)
-        answer(
+        callbacks.helloAccepted(hello)
+        respond(
             .welcome(
                 version: PeerHello.version, incarnation: incarnation, profile: profile,
                 record: callbacks.record(hello.sender)),
             on: channel)
     }
 
-    private func refusalOfCopy(_ hello: PeerHello) -> String? {
-        let admits = processes[hello.sender, default: Processes(incarnation: hello.incarnation)]
-            .admits(hello.incarnation, onRecord: callbacks.record(hello.sender)?.start)
+    private func duplicateProcessRejection(_ hello: PeerHello) -> String? {
+        let admits = incarnations[
+            hello.sender, default: Incarnations(incarnation: hello.incarnation)
+        ]
+        .admits(hello.incarnation, onRecord: callbacks.record(hello.sender)?.start)
         guard !admits else { return nil }
         return """
             another process has since connected as member \(String(hello.sender, radix: 16)), so \
@@ -237,7 +240,7 @@ final class PeerListener {
             """
     }
 
-    private func answer(_ welcome: PeerWelcome, on channel: Channel) {
+    private func respond(_ welcome: PeerWelcome, on channel: Channel) {
         channel.writeAndFlush(PeerFraming.frame(welcome.encoded()), promise: nil)
     }
 }

@@ -23,7 +23,7 @@ struct PeerMeter {
     }
 }
 
-/// A ping that the peer's process sends back unchanged (`PeerAbilities.echoes`).
+/// A ping that the peer's process sends back unchanged (`PeerFeatures.echoes`).
 ///
 /// The kernel's own round-trip estimate is unsuitable: on a one-way connection it includes up to 40
 /// ms of delayed acknowledgement.

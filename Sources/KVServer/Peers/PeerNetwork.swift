@@ -31,11 +31,11 @@ final class PeerNetwork {
     /// Peers that sent a hello but are not in this member's membership. This member is then behind:
     /// it was down while they were added, or its leader's snapshot predates them. It must respond
     /// to them to catch up.
-    private var strangers: [ClusterMember] = []
+    private var unknownPeers: [ClusterMember] = []
     /// This exceeds the number of members plausibly added while one member is down.
-    private static let maxStrangers = 16
+    private static let maxUnknownPeers = 16
     private var removedIDs: [MemberID] = []
-    private var rulesVersion = ClusterRules.firstVersion
+    private var clusterVersion = ClusterVersionRecord.firstVersion
     private var snapshotReceiver: SnapshotReceiver?
     /// Delivers events to the replica. It is set once, before any connection is made.
     @exclusivity(unchecked) var deliver: (ReplicaEvent) -> Void = { _ in }
@@ -43,12 +43,12 @@ final class PeerNetwork {
     var directoryRecord: (MemberID) -> DirectoryRecord? = { _ in nil }
     /// Called once when this member learns of its removal, from its own state or from a peer.
     var wasRemoved: () -> Void = {}
-    private var hasToldOfRemoval = false
+    private var hasReportedRemoval = false
     /// Returns a member's recorded directory ID, and whether this member has a leader.
     var onRecord: (MemberID) -> (directoryID: [UInt8], hasLeader: Bool) = { _ in ([], false) }
     /// Called when the peer at an endpoint rejects this member, or is rejected as part of another
     /// cluster.
-    var wasRefused: (Endpoint) -> Void = { _ in }
+    var wasRejected: (Endpoint) -> Void = { _ in }
     /// Set if the cluster began with a restore for several members.
     var restore: RestoreCoordinator?
     /// Handles a restored cluster's request to fence this member.
@@ -81,16 +81,16 @@ final class PeerNetwork {
             loop: loop, incarnation: incarnation, profile: settings.profile, logger: logger,
             helloTimeout: security.dialer.timeouts.handshake,
             callbacks: PeerListener.Callbacks(
-                refusal: { [weak self] hello in self?.refusal(of: hello) },
+                rejectionReason: { [weak self] hello in self?.rejectionReason(of: hello) },
                 record: { [weak self] member in self?.directoryRecord(member) },
-                greeted: { [weak self] hello in
+                helloAccepted: { [weak self] hello in
                     if let record = hello.record { self?.deliver(.directoryRecord(record)) }
                     if let url = try? Endpoint(hello.url, flag: "a peer URL") {
-                        self?.link(to: hello.sender)?.noteAnnounced(url)
+                        self?.link(to: hello.sender)?.recordAnnouncedURL(url)
                     }
                 },
                 isRemoved: { [weak self] member in self?.removedIDs.contains(member) ?? false },
-                join: { [weak self] urls in self?.answer(toJoinerAt: urls) },
+                join: { [weak self] urls in self?.joinResponse(for: urls) },
                 restore: { [weak self] inquiry in self?.restore?.respond(to: inquiry) },
                 fence: { [weak self] fence in self?.fence(fence) },
                 frame: { [weak self] peer, frame in self?.received(frame, from: peer) },
@@ -136,7 +136,7 @@ final class PeerNetwork {
     }
 
     private func received(_ frame: [UInt8], from peer: MemberID) {
-        link(to: peer)?.noteReceived(byteCount: frame.count + PeerFraming.headerBytes)
+        link(to: peer)?.countReceived(byteCount: frame.count + PeerFraming.headerBytes)
         deliver(.peerFrame(peer, frame))
     }
 
@@ -151,42 +151,42 @@ final class PeerNetwork {
     }
 
     /// Disconnects a peer whose release does not support the cluster version.
-    func tooOld(_ peer: MemberID) { link(to: peer)?.refuse(needsUpgrade(peer)) }
+    func tooOld(_ peer: MemberID) { link(to: peer)?.reject(upgradeMessage(peer)) }
 
-    private func needsUpgrade(_ peer: MemberID) -> String {
+    private func upgradeMessage(_ peer: MemberID) -> String {
         let name = members.first { $0.id == peer }?.name ?? ""
         return """
             member \(String(peer, radix: 16)) ("\(name)") runs a release that does not support \
-            cluster version \(rulesVersion); upgrade it to the release that the other members run
+            cluster version \(clusterVersion); upgrade it to the release that the other members run
             """
     }
 
     /// Connects to added members and disconnects from removed ones.
     func membersChanged(_ status: MemberStatus) {
-        if status.rulesVersion > rulesVersion, !members.isEmpty {
+        if status.clusterVersion > clusterVersion, !members.isEmpty {
             logger.info(
-                "cluster version raised to \(status.rulesVersion); older releases can no longer join"
+                "cluster version raised to \(status.clusterVersion); older releases can no longer join"
             )
         }
         members = status.members
         removedIDs = status.removedIDs
-        rulesVersion = status.rulesVersion
-        strangers.removeAll { stranger in
+        clusterVersion = status.clusterVersion
+        unknownPeers.removeAll { stranger in
             members.contains { $0.id == stranger.id } || removedIDs.contains(stranger.id)
         }
         updateLinks()
-        if removedIDs.contains(identity.memberID) { tellOfRemoval() }
+        if removedIDs.contains(identity.memberID) { reportRemoval() }
     }
 
-    private func tellOfRemoval() {
-        guard !hasToldOfRemoval else { return }
-        hasToldOfRemoval = true
+    private func reportRemoval() {
+        guard !hasReportedRemoval else { return }
+        hasReportedRemoval = true
         wasRemoved()
     }
 
     private func updateLinks() {
         guard isolationReason == nil else { return }
-        let members = members + strangers
+        let members = members + unknownPeers
         let moved = links.filter { link in
             members.contains {
                 $0.id == link.peer && $0.endpoint != nil && $0.endpoints != link.endpoints
@@ -212,8 +212,8 @@ final class PeerNetwork {
                     self?.deliver(.peerConnected(peer))
                 case .disconnected: self?.deliver(.peerDisconnected(peer))
                 case .processGone: self?.deliver(.peerProcessGone(peer))
-                case .refused: self?.wasRefused(self?.link(to: peer)?.endpoint ?? endpoint)
-                case .removed: self?.tellOfRemoval()
+                case .rejected: self?.wasRejected(self?.link(to: peer)?.endpoint ?? endpoint)
+                case .removed: self?.reportRemoval()
                 }
             }
             links.append(link)
@@ -231,8 +231,8 @@ final class PeerNetwork {
 
     /// Adds a link to an unknown member, using the URL in its hello. Returns false if the URL is
     /// invalid.
-    private func meet(_ hello: PeerHello) -> Bool {
-        if strangers.contains(where: { $0.id == hello.sender && $0.peerURLs == [hello.url] }) {
+    private func addUnknownPeer(_ hello: PeerHello) -> Bool {
+        if unknownPeers.contains(where: { $0.id == hello.sender && $0.peerURLs == [hello.url] }) {
             return true
         }
         let stranger = ClusterMember(id: hello.sender, peerURLs: [hello.url], role: .learner)
@@ -240,15 +240,15 @@ final class PeerNetwork {
         logger.info(
             "connecting to a peer that is not yet in this member's membership",
             metadata: ["peer": "\(String(hello.sender, radix: 16))", "endpoint": "\(hello.url)"])
-        strangers.removeAll { $0.id == stranger.id }
-        strangers = strangers.suffix(Self.maxStrangers - 1) + [stranger]
+        unknownPeers.removeAll { $0.id == stranger.id }
+        unknownPeers = unknownPeers.suffix(Self.maxUnknownPeers - 1) + [stranger]
         updateLinks()
         return true
     }
 
     /// Returns the response to a join request, or nil if this member cannot give one, for example
     /// because it has no membership yet.
-    private func answer(toJoinerAt urls: [String]) -> PeerJoin.Answer? {
+    private func joinResponse(for urls: [String]) -> PeerJoin.Response? {
         guard !members.isEmpty, isolationReason == nil, restore?.isActive ?? true else {
             return nil
         }
@@ -286,7 +286,7 @@ final class PeerNetwork {
     }
 
     /// Returns the reason to reject a hello, or nil to accept it. Both sides log the text.
-    private func refusal(of hello: PeerHello) -> String? {
+    private func rejectionReason(of hello: PeerHello) -> String? {
         if let isolationReason { return isolationReason }
         let sender = String(hello.sender, radix: 16)
         guard hello.lowestVersion <= PeerHello.version, PeerHello.version <= hello.highestVersion
@@ -297,7 +297,7 @@ final class PeerNetwork {
                 """
         }
         guard hello.clusterID == identity.clusterID else {
-            if let endpoint = try? Endpoint(hello.url, flag: "a peer URL") { wasRefused(endpoint) }
+            if let endpoint = try? Endpoint(hello.url, flag: "a peer URL") { wasRejected(endpoint) }
             return """
                 member \(sender) belongs to cluster \(String(hello.clusterID, radix: 16)), but \
                 this member belongs to \(String(identity.clusterID, radix: 16)); check \
@@ -310,11 +310,11 @@ final class PeerNetwork {
                 but this is \(String(identity.memberID, radix: 16)); check the peer URLs
                 """
         }
-        guard hello.abilities.rulesVersion >= rulesVersion else {
-            return needsUpgrade(hello.sender)
+        guard hello.abilities.clusterVersion >= clusterVersion else {
+            return upgradeMessage(hello.sender)
         }
         guard let known = members.first(where: { $0.id == hello.sender }) else {
-            return meet(hello)
+            return addUnknownPeer(hello)
                 ? nil : "\(sender) is not a member of this cluster; check whether it was removed"
         }
         let directory = hello.directoryID.bytes
@@ -340,17 +340,17 @@ final class PeerNetwork {
         SnapshotSender(
             file: file, index: index, term: term, hello: hello(.snapshot, to: peer),
             dialer: security.dialer,
-            disk: readDisk, patience: security.dialer.timeouts.snapshot
+            disk: readDisk, progressTimeout: security.dialer.timeouts.snapshot
         ) { [weak self] delivery in
             let metadata: Logger.Metadata = [
                 "peer": "\(String(peer, radix: 16))", "index": "\(index)",
             ]
             switch delivery {
-            case .taken: self?.logger.info("snapshot sent", metadata: metadata)
+            case .delivered: self?.logger.info("snapshot sent", metadata: metadata)
             case .failed(let reason):
                 self?.logger.warning("cannot send a snapshot: \(reason)", metadata: metadata)
             }
-            self?.deliver(.snapshotSent(to: peer, succeeded: delivery == .taken))
+            self?.deliver(.snapshotSent(to: peer, succeeded: delivery == .delivered))
         }.start(to: link.endpoint)
     }
 

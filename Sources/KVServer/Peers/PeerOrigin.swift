@@ -18,17 +18,17 @@ enum PeerOrigin {
             guard let address, let ip = address.ipAddress else { return judged(nil) }
             let names = facts.names
             if names.isEmpty || names.contains(ip) { return judged(nil) }
-            let objection = CertificateObjection.otherName(facts, host: ip)
-            guard !names.hosts.isEmpty else { return judged(objection) }
+            let rejection = CertificateRejection.nameMismatch(facts, host: ip)
+            guard !names.hosts.isEmpty else { return judged(rejection) }
             let judgement = NIOLoopBound(judged, eventLoop: loop)
             DispatchQueue.global().async {
-                let isKnown = speaks(names, for: address)
-                loop.execute { judgement.value(isKnown ? nil : objection) }
+                let isKnown = resolves(names, to: address)
+                loop.execute { judgement.value(isKnown ? nil : rejection) }
             }
         }
     }
 
-    private static func speaks(_ names: CertificateNames, for address: SocketAddress) -> Bool {
+    private static func resolves(_ names: CertificateNames, to address: SocketAddress) -> Bool {
         guard let ip = address.ipAddress.flatMap({ IPAddress($0) }) else { return false }
         func matches(_ host: String) -> Bool { covers(names, reverseName: host) }
         let hostsFile = (try? Data(contentsOf: URL(filePath: "/etc/hosts"))) ?? Data()

@@ -15,7 +15,7 @@ struct PeerTimeouts: Sendable {
     /// How long an echo may be outstanding before the connection is replaced.
     var echo: TimeAmount { scaled(3) }
     /// How long a snapshot transfer may make no progress.
-    var snapshot: TimeAmount { max(SnapshotFrames.patience, scaled(10)) }
+    var snapshot: TimeAmount { max(SnapshotFrames.progressTimeout, scaled(10)) }
     /// How long a joining member tries to reach its cluster, whose members may also be starting.
     var join: TimeAmount { max(.seconds(60), scaled(20)) }
     /// How long a joining member retries a peer that may not have applied its addition yet.

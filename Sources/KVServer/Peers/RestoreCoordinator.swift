@@ -13,7 +13,7 @@ final class RestoreCoordinator: @unchecked Sendable {
     /// How often the replica's progress is examined.
     private static let pollInterval = TimeAmount.milliseconds(50)
     /// The delay between a member's response and the next request to it.
-    private static let requestPause = TimeAmount.milliseconds(250)
+    private static let requestInterval = TimeAmount.milliseconds(250)
 
     private var session: RestoreSession
     private var disk: PosixDisk
@@ -80,8 +80,8 @@ final class RestoreCoordinator: @unchecked Sendable {
             for endpoint in Endpoint.all(session.durable.members[index].urls)
             where nextRequest[endpoint, default: .distantPast] <= .now() {
                 nextRequest[endpoint] = .distantFuture
-                ask(endpoint, at: index).whenSuccess { [self] input in
-                    nextRequest[endpoint] = .now() + Self.requestPause
+                query(endpoint, at: index).whenSuccess { [self] input in
+                    nextRequest[endpoint] = .now() + Self.requestInterval
                     if let input { step(input) }
                 }
             }
@@ -89,8 +89,9 @@ final class RestoreCoordinator: @unchecked Sendable {
     }
 
     /// Requests an initial member's restore record or, if it has none, its cluster ID.
-    private func ask(_ endpoint: Endpoint, at index: Int) -> EventLoopFuture<RestoreSession.Input?>
-    {
+    private func query(_ endpoint: Endpoint, at index: Int) -> EventLoopFuture<
+        RestoreSession.Input?
+    > {
         RestoreInquiry.exchange(session.durable).send(to: endpoint, by: dialer)
             .flatMap { [dialer] response in
                 guard response.isReachable, response.record == nil else {

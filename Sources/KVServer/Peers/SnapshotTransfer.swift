@@ -10,9 +10,9 @@ import SocketTransport
 /// chunks in order, and an empty frame. The receiver responds with one byte: 1 when the file is
 /// durable, or 0 on failure.
 enum SnapshotFrames {
-    static let pieceBytes = 256 << 10
+    static let chunkBytes = 256 << 10
     /// The timeout for sending one chunk, or for the receiver to load the whole snapshot.
-    static let patience = TimeAmount.seconds(60)
+    static let progressTimeout = TimeAmount.seconds(60)
 
     /// Encodes the header: the leader's term, then the snapshot's index.
     static func header(term: Term, index: LogIndex) -> [UInt8] {
@@ -26,7 +26,7 @@ enum SnapshotFrames {
 /// The outcome of sending a snapshot.
 enum SnapshotDelivery: Equatable, Sendable {
     /// The snapshot is durable on the peer.
-    case taken
+    case delivered
     /// The transfer failed for this reason.
     case failed(String)
 }
@@ -40,15 +40,15 @@ final class SnapshotSender {
     private let index: LogIndex
     private let term: Term
     private let hello: PeerHello
-    private let patience: TimeAmount
+    private let progressTimeout: TimeAmount
     private let finished: (SnapshotDelivery) -> Void
     private var channel: Channel?
     private var isFinished = false
-    private var progressWatch: Scheduled<Void>?
+    private var progressTimer: Scheduled<Void>?
 
     init(
         file: String, index: LogIndex, term: Term, hello: PeerHello, dialer: PeerDialer,
-        disk: DiskThread, patience: TimeAmount = SnapshotFrames.patience,
+        disk: DiskThread, progressTimeout: TimeAmount = SnapshotFrames.progressTimeout,
         finished: @escaping (SnapshotDelivery) -> Void
     ) {
         self.file = file
@@ -57,7 +57,7 @@ final class SnapshotSender {
         self.hello = hello
         self.dialer = dialer
         self.disk = disk
-        self.patience = patience
+        self.progressTimeout = progressTimeout
         self.finished = finished
     }
 
@@ -65,7 +65,7 @@ final class SnapshotSender {
         let guarded = NIOLoopBound(self, eventLoop: loop)
         // The kernel's timeout is longer, so that the sender's own fires first and reports the
         // cause.
-        dialer.connect(to: endpoint, patience: patience * 2, callbacks)
+        dialer.connect(to: endpoint, ackTimeout: progressTimeout * 2, callbacks)
             .whenFailure { guarded.value.finish(.failed("the peer is unreachable: \($0)")) }
     }
 
@@ -74,10 +74,10 @@ final class SnapshotSender {
         PeerFrameHandler.Callbacks(
             active: { channel in
                 self.channel = channel
-                self.watchProgress()
+                self.restartProgressTimer()
                 self.write(self.hello.encoded())
             },
-            frame: { _, frame in self.answered(frame) },
+            frame: { _, frame in self.handleFrame(frame) },
             malformed: { _, reason in
                 self.finish(.failed("the peer sent a malformed frame: \(reason)"))
             },
@@ -90,10 +90,11 @@ final class SnapshotSender {
 
     private var isStreaming = false
 
-    private func answered(_ frame: [UInt8]) {
+    private func handleFrame(_ frame: [UInt8]) {
         if isStreaming {
             let isTaken = frame.first == 1
-            finish(isTaken ? .taken : .failed("the peer could not store it; see the peer's log"))
+            finish(
+                isTaken ? .delivered : .failed("the peer could not store it; see the peer's log"))
             return
         }
         switch PeerWelcome(frame) {
@@ -102,7 +103,7 @@ final class SnapshotSender {
             write(SnapshotFrames.header(term: term, index: index))
             sendPiece(offset: 0)
         case .removed: finish(.failed("this member was removed from the cluster"))
-        case .refused(let reason): finish(.failed("the peer rejected it: \(reason)"))
+        case .rejected(let reason): finish(.failed("the peer rejected it: \(reason)"))
         case nil: finish(.failed("the server at the peer URL is not a Martlet member"))
         }
     }
@@ -116,7 +117,7 @@ final class SnapshotSender {
             let piece: Result<[UInt8], DiskError>
             do throws(DiskError) {
                 let size = try disk.byteCount(of: file) ?? 0
-                let count = min(SnapshotFrames.pieceBytes, size - offset)
+                let count = min(SnapshotFrames.chunkBytes, size - offset)
                 piece = .success(try disk.read(file, offset: offset, byteCount: count))
             } catch {
                 piece = .failure(error)
@@ -134,7 +135,7 @@ final class SnapshotSender {
             finish(.failed("\(error)"))
             return
         }
-        watchProgress()
+        restartProgressTimer()
         let guarded = NIOLoopBound(self, eventLoop: loop)
         channel.writeAndFlush(PeerFraming.frame(piece))
             .whenSuccess {
@@ -145,11 +146,11 @@ final class SnapshotSender {
 
     /// Restarts the progress timeout, so that a peer that vanished without closing its connection
     /// cannot block the transfer forever.
-    private func watchProgress() {
-        progressWatch?.cancel()
+    private func restartProgressTimer() {
+        progressTimer?.cancel()
         let guarded = NIOLoopBound(self, eventLoop: loop)
-        progressWatch = loop.scheduleTask(in: patience) { [patience] in
-            let seconds = Double(patience.nanoseconds) / 1e9
+        progressTimer = loop.scheduleTask(in: progressTimeout) { [progressTimeout] in
+            let seconds = Double(progressTimeout.nanoseconds) / 1e9
             guarded.value.finish(.failed("the transfer made no progress for \(seconds) s"))
         }
     }
@@ -157,7 +158,7 @@ final class SnapshotSender {
     private func finish(_ delivery: SnapshotDelivery) {
         guard !isFinished else { return }
         isFinished = true
-        progressWatch?.cancel()
+        progressTimer?.cancel()
         channel?.close(promise: nil)
         finished(delivery)
     }
@@ -204,18 +205,18 @@ final class SnapshotReceiver {
         if frame.isEmpty {
             complete()
         } else {
-            take(frame)
+            write(frame)
         }
     }
 
     /// Writes a chunk to the file. Reading from the peer pauses until the write completes.
-    private func take(_ piece: [UInt8]) {
+    private func write(_ piece: [UInt8]) {
         let guarded = NIOLoopBound(self, eventLoop: channel.eventLoop)
         let channel = channel
         channel.setOption(.autoRead, value: false).whenComplete { _ in }
         let start = offset
         offset += piece.count
-        let isSyncDue = SnapshotPieces().isSyncDue(from: start, to: offset)
+        let isSyncDue = SnapshotChunkSizes().isSyncDue(from: start, to: offset)
         disk.submit { disk in
             var failure: DiskError?
             do throws(DiskError) {
@@ -262,7 +263,7 @@ final class SnapshotReceiver {
             guard !isFinished else { return }
             isFinished = true
             finished(snapshot, term)
-            answer(1)
+            respond(1)
         case .failure(let error): fail("\(error)")
         }
     }
@@ -273,10 +274,10 @@ final class SnapshotReceiver {
         logger.warning("cannot store the snapshot from the leader: \(reason)")
         // Remove the partial file, because on a full disk the log needs its space.
         disk.submit { disk in try? disk.remove(SnapshotName.incoming) }
-        answer(0)
+        respond(0)
     }
 
-    private func answer(_ status: UInt8) {
+    private func respond(_ status: UInt8) {
         channel.writeAndFlush(PeerFraming.frame([status]), promise: nil)
     }
 

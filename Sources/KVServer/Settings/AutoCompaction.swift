@@ -13,7 +13,7 @@ enum AutoCompaction: Equatable, Sendable {
     ///
     /// In revision mode etcd also accepts a duration, as one revision per nanosecond. That is never
     /// intended, so it is rejected here.
-    init?(_ settings: GivenSettings) throws(StartupError) {
+    init?(_ settings: RawSettings) throws(StartupError) {
         let text = settings.text("auto-compaction-retention")
         func refusal(_ remedy: String) -> StartupError {
             let source = settings.source("auto-compaction-retention")

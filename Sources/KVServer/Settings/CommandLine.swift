@@ -16,7 +16,7 @@ struct ServerCommandLine {
         case documentation(String)
     }
 
-    struct GivenFlag {
+    struct ParsedFlag {
         var flag: Flag
         var text: String
         /// The flag's name as the operator typed it, with two dashes.
@@ -24,7 +24,7 @@ struct ServerCommandLine {
     }
 
     private(set) var command = Command.serve
-    private(set) var flags: [GivenFlag] = []
+    private(set) var flags: [ParsedFlag] = []
 
     /// Flags that run an action instead of configuring the server, with their value placeholders.
     static let actions = [
@@ -36,7 +36,7 @@ struct ServerCommandLine {
         var rest = arguments[...]
         while let word = rest.popFirst() {
             guard word.hasPrefix("-"), word.count > 1 else {
-                try takeCommand(word)
+                try parseCommand(word)
                 continue
             }
             let parts = word.drop { $0 == "-" }
@@ -45,7 +45,7 @@ struct ServerCommandLine {
             var value = parts.count > 1 ? String(parts[1]) : nil
             if name == "h" || Self.actions[name] != nil {
                 if Self.actions[name]?.isEmpty == false, value == nil { value = rest.popFirst() }
-                try takeAction(name, value)
+                try parseAction(name, value)
                 continue
             }
             guard let flag = FlagTable[name] else { throw Self.unknown(word, name) }
@@ -55,11 +55,11 @@ struct ServerCommandLine {
             guard let value else {
                 throw .settings("--\(name) has no value", remedy: "write --\(name)=VALUE")
             }
-            if value.isEmpty, flag.kind == .list, flag.isHonoured {
+            if value.isEmpty, flag.kind == .list, flag.isSupported {
                 throw .settings(
                     "--\(name) is empty", remedy: "set at least one value, or omit the flag")
             }
-            flags.append(GivenFlag(flag: flag, text: value, source: "--\(name)"))
+            flags.append(ParsedFlag(flag: flag, text: value, source: "--\(name)"))
         }
     }
 
@@ -72,7 +72,7 @@ struct ServerCommandLine {
         return rest.popFirst()
     }
 
-    private mutating func takeCommand(_ word: String) throws(StartupError) {
+    private mutating func parseCommand(_ word: String) throws(StartupError) {
         switch word {
         case "check" where command == .serve: command = .check
         case "help" where command == .serve: command = .help
@@ -86,7 +86,7 @@ struct ServerCommandLine {
         }
     }
 
-    private mutating func takeAction(_ name: String, _ value: String?) throws(StartupError) {
+    private mutating func parseAction(_ name: String, _ value: String?) throws(StartupError) {
         // `--help` takes precedence over all other actions.
         guard command != .help else { return }
         switch name {

@@ -1,6 +1,6 @@
 /// Generates shell completion scripts for kvserver's flags and their values.
 enum CompletionScript {
-    private static let flags = FlagTable.all.filter(\.isHonoured)
+    private static let flags = FlagTable.all.filter(\.isSupported)
 
     /// - Parameter shell: `bash`, `zsh` or `fish`.
     static func text(for shell: String) -> String {

@@ -4,7 +4,7 @@ import Settings
 /// Reads the `--config-file`, which has etcd's format: one setting under each flag's name.
 enum ConfigurationFile {
     /// The maximum file size, far above what all settings need.
-    private static let largestByteCount = 1 << 20
+    private static let maxFileBytes = 1 << 20
 
     /// etcd's nested sections, each with the prefix that turns a key into its flag name, and the
     /// keys whose flag has a different name.
@@ -34,12 +34,12 @@ enum ConfigurationFile {
     ]
 
     /// Reads the settings from a file.
-    static func read(_ path: String) throws(StartupError) -> GivenSettings {
+    static func read(_ path: String) throws(StartupError) -> RawSettings {
         try settings(in: try bytes(of: path), called: path)
     }
 
     static func settings(in bytes: [UInt8], called path: String) throws(StartupError)
-        -> GivenSettings
+        -> RawSettings
     {
         let document: YAMLDocument
         do {
@@ -48,7 +48,7 @@ enum ConfigurationFile {
             let place = error.line.map { "\(path):\($0)" } ?? path
             throw .settings("\(place): \(error.cause)", remedy: error.remedy)
         }
-        var settings = GivenSettings()
+        var settings = RawSettings()
         settings.file = path
         for entry in document.entries {
             let name = entry.key.lowercased()
@@ -83,7 +83,7 @@ enum ConfigurationFile {
 
     private static func take(
         _ entry: YAMLDocument.Entry, as name: String, of path: String,
-        into settings: inout GivenSettings
+        into settings: inout RawSettings
     ) throws(StartupError) {
         let place = "\(path):\(entry.line)"
         guard let flag = FlagTable[name] else {
@@ -106,12 +106,12 @@ enum ConfigurationFile {
         case .text(let text):
             // In the file, a bare number is a duration in nanoseconds, as in etcd.
             let isBare = flag.kind == .duration && GoNumber.integer(text) != nil
-            try settings.give(flag, isBare ? text + "ns" : text, source: source)
+            try settings.set(flag, isBare ? text + "ns" : text, source: source)
         case .list(let values):
             guard flag.kind == .list else {
                 throw .settings("\(source) is a list", remedy: "use a single value")
             }
-            try settings.give(flag, elements: values, source: source)
+            try settings.set(flag, elements: values, source: source)
         case .mapping:
             throw .settings("\(source) has nested settings", remedy: "use a single value")
         }
@@ -128,7 +128,7 @@ enum ConfigurationFile {
         of path: String, _ name: String = "the configuration file", source: String = "--config-file"
     ) throws(StartupError) -> [UInt8] {
         do throws(FileError) {
-            return try FileBytes.read(path, maxBytes: largestByteCount)
+            return try FileBytes.read(path, maxBytes: maxFileBytes)
         } catch {
             let reason = error.isTooLarge ? "it is larger than 1 MiB" : error.reason
             throw .settings(

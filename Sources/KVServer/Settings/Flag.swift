@@ -21,12 +21,12 @@ struct Flag: Sendable {
     /// How Martlet treats a setting.
     enum Effect: Sendable, Equatable {
         /// The setting is supported. The string is its help text.
-        case honoured(String)
+        case supported(String)
         /// The setting is accepted but has no effect, for the given reason.
         case none(String)
         /// The setting is unsupported and unsafe to ignore, for the given reason. Only its default
         /// value is accepted.
-        case refused(String, remedy: String)
+        case rejected(String, remedy: String)
     }
 
     /// The section of the documentation that lists a setting.
@@ -46,22 +46,22 @@ struct Flag: Sendable {
     var section: Section
     var kind: Kind
     /// The default value; empty if there is none or it depends on other settings.
-    var usual: String
+    var defaultValue: String
     /// Other values that are equivalent to the default.
-    var alike: [String]
+    var equivalentValues: [String]
     var effect: Effect
 
     init(
         _ name: String, older: [String] = [], _ section: Section, _ kind: Kind,
-        usual: String = "",
-        alike: [String] = [], _ effect: Effect
+        defaultValue: String = "",
+        equivalentValues: [String] = [], _ effect: Effect
     ) {
         self.name = name
         olderNames = older
         self.section = section
         self.kind = kind
-        self.usual = usual
-        self.alike = alike
+        self.defaultValue = defaultValue
+        self.equivalentValues = equivalentValues
         self.effect = effect
     }
 
@@ -72,10 +72,10 @@ struct Flag: Sendable {
         allNames.map { $0.uppercased().replacing("-", with: "_") }
     }
 
-    var isHonoured: Bool {
+    var isSupported: Bool {
         switch effect {
-        case .honoured: true
-        case .none, .refused: false
+        case .supported: true
+        case .none, .rejected: false
         }
     }
 }

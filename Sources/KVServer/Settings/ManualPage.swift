@@ -15,11 +15,11 @@ enum ManualPage {
             "validates the settings, host names and data directory without changing anything.",
         ]
         for section in Flag.Section.allCases {
-            let flags = FlagTable.all.filter { $0.section == section && $0.isHonoured }
+            let flags = FlagTable.all.filter { $0.section == section && $0.isSupported }
             guard !flags.isEmpty else { continue }
             lines.append(".SH \(section.rawValue.uppercased()) FLAGS")
             for flag in flags {
-                let usual = flag.usual.isEmpty ? "" : " Default: \(flag.usual)."
+                let usual = flag.defaultValue.isEmpty ? "" : " Default: \(flag.defaultValue)."
                 lines += [
                     ".TP", #"\fB\-\-\#(escaped(flag.name))\fR=\fI\#(escaped(flag.placeholder))\fR"#,
                     escaped(flag.explanation + usual),

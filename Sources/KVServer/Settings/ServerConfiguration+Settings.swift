@@ -6,21 +6,21 @@ import SocketTransport
 
 extension ServerConfiguration {
     /// More frequent progress notifications would only waste a member's time.
-    private static let shortestWatchProgress = Duration.milliseconds(100)
+    private static let minWatchProgressInterval = Duration.milliseconds(100)
     /// A request, the batch it closes and a segment's header must fit into one segment.
     static let largestRequestBytes: Int64 = 10 << 20
     /// One hour. A larger value almost certainly has the wrong unit.
-    private static let longestElectionTimeout: Int64 = 3_600_000
-    /// The slow request threshold must stay below the 18 minutes that `UnaryCallTag` can measure.
-    private static let longestSlowCall = Duration.seconds(601)
+    private static let maxElectionTimeout: Int64 = 3_600_000
+    /// The slow request threshold must stay below the 18 minutes that `UnaryRequestTag` can measure.
+    private static let maxSlowRequestThreshold = Duration.seconds(601)
 
     /// Builds the configuration and checks that the settings are consistent.
     ///
     /// If the data directory already holds a member's identity, that takes precedence. The
     /// bootstrap settings may then be outdated or inconsistent.
-    init(_ settings: GivenSettings) throws(StartupError) {
+    init(_ settings: RawSettings) throws(StartupError) {
         let name = settings.text("name")
-        let dataDirectory = settings.given("data-dir")?.text ?? "\(name).martlet"
+        let dataDirectory = settings.explicitValue("data-dir")?.text ?? "\(name).martlet"
         let content = DirectoryContent(dataDirectory)
         guard content != .etcd else {
             // Martlet can neither read nor write etcd's format.
@@ -35,7 +35,7 @@ extension ServerConfiguration {
             try Endpoint.list(settings.text(flag), flag: settings.source(flag))
         }
         func list(_ flag: String, or others: [Endpoint]) throws(StartupError) -> [Endpoint] {
-            settings.given(flag) == nil ? others : try list(flag)
+            settings.explicitValue(flag) == nil ? others : try list(flag)
         }
         let listenPeers = try list("listen-peer-urls")
         let listenClients = try list("listen-client-urls")
@@ -71,9 +71,9 @@ extension ServerConfiguration {
             idlePoll: .microseconds(idlePoll), autoCompaction: try AutoCompaction(settings),
             replica: try Self.replica(settings))
         replica.history.retention = autoCompaction?.retention ?? .everything
-        replica.keptMilliseconds =
+        replica.changeRetentionMilliseconds =
             UInt64(try settings.number("change-history-days", in: 0...100_000)) * 86_400_000
-        if settings.given("listen-metrics-urls") != nil {
+        if settings.explicitValue("listen-metrics-urls") != nil {
             listenMonitoring = try list("listen-metrics-urls")
             if let twice = listenMonitoring.first(sharedWith: listenClients + listenPeers) {
                 throw .settings(
@@ -88,28 +88,29 @@ extension ServerConfiguration {
         tls = try TLSSettings(
             settings, clientURLs: listenClients + listenClientHTTP + listenMonitoring,
             peerURLs: listenPeers)
-        users = try UserSettings(settings)
+        auth = try AuthSettings(settings)
         healthDetails = try DetailsAccess(settings)
         audit = try AuditLog.Settings(settings, dataDirectory: dataDirectory)
-        callRates.connection = try Self.rate("connection-rate-limit", settings)
-        callRates.user = try Self.rate("user-rate-limit", settings)
+        rateLimits.connection = try Self.rate("connection-rate-limit", settings)
+        rateLimits.user = try Self.rate("user-rate-limit", settings)
         clientMemoryBytes = try Self.clientMemoryBytes(settings) ?? clientMemoryBytes
-        waitsForMembers = settings.truth(FlagTable.waiting)
-        servesJSON = settings.truth("enable-grpc-gateway")
+        waitsForMembers = settings.bool(FlagTable.initialClusterWait)
+        servesJSON = settings.bool("enable-grpc-gateway")
         allowedOrigins = try Self.origins(settings)
-        slowCall = try Self.slowCall(settings)
+        slowRequestThreshold = try Self.slowRequestThreshold(settings)
         let tracing = TraceSettingsReader(settings, memberName: name)
         self.tracing = tracing.settings
-        notes = tls.notes + unreachableURLs + tracing.notes
-        notes += Self.familyNotes(listening: listenClients, advertising: advertiseClients)
-        notes += Self.familyNotes(listening: listenPeers, advertising: advertisePeers)
+        warnings = tls.warnings + wildcardURLWarnings + tracing.warnings
+        warnings += Self.addressFamilyWarnings(
+            listening: listenClients, advertising: advertiseClients)
+        warnings += Self.addressFamilyWarnings(listening: listenPeers, advertising: advertisePeers)
         initialSettings = settings.values
-            .filter { $0.key.hasPrefix("initial-") && $0.key != FlagTable.waiting }
-            .filter { FlagTable[$0.key]?.isHonoured == true }
+            .filter { $0.key.hasPrefix("initial-") && $0.key != FlagTable.initialClusterWait }
+            .filter { FlagTable[$0.key]?.isSupported == true }
             .map(\.value.source).sorted()
     }
 
-    private func checkClientHTTP(_ settings: GivenSettings) throws(StartupError) {
+    private func checkClientHTTP(_ settings: RawSettings) throws(StartupError) {
         let others = listenClients + listenPeers + listenMonitoring
         guard let twice = listenClientHTTP.first(sharedWith: others) else { return }
         throw .settings(
@@ -119,7 +120,9 @@ extension ServerConfiguration {
 
     /// Returns warnings for advertised IPv6 URLs whose only listener is on `0.0.0.0`. In etcd that
     /// address accepts IPv6 too. Here it does not, so that it cannot bypass an IPv4-only firewall.
-    private static func familyNotes(listening: [Endpoint], advertising: [Endpoint]) -> [String] {
+    private static func addressFamilyWarnings(listening: [Endpoint], advertising: [Endpoint])
+        -> [String]
+    {
         advertising.filter { url in
             url.isIPv6 && listening.contains { $0.host == "0.0.0.0" }
                 && !listening.contains { $0.isIPv6 }
@@ -129,20 +132,20 @@ extension ServerConfiguration {
     }
 
     private static func rate(
-        _ flag: String, _ settings: GivenSettings
+        _ flag: String, _ settings: RawSettings
     ) throws(StartupError) -> Int {
         Int(try settings.number(flag, in: 0...Int64(Int32.max)))
     }
 
     /// Returns the configured client memory budget, or nil for the default.
-    private static func clientMemoryBytes(_ settings: GivenSettings) throws(StartupError) -> Int? {
+    private static func clientMemoryBytes(_ settings: RawSettings) throws(StartupError) -> Int? {
         let flag: String = "client-memory-bytes"
         guard try settings.number(flag, in: .min ... .max) != 0 else { return nil }
         return Int(try settings.number(flag, in: Int64(MemoryLimit.minClientBytes)...1 << 40))
     }
 
     /// Parses the CORS origins, and strips a trailing slash, which browsers do not send.
-    private static func origins(_ settings: GivenSettings) throws(StartupError) -> [String] {
+    private static func origins(_ settings: RawSettings) throws(StartupError) -> [String] {
         var origins: [String] = []
         for text in SettingText.list(settings.text("cors")) {
             let origin = text.hasSuffix("/") ? String(text.dropLast()) : text
@@ -162,17 +165,20 @@ extension ServerConfiguration {
     }
 
     /// A warning for each advertised client URL that is a wildcard address.
-    private var unreachableURLs: [String] {
+    private var wildcardURLWarnings: [String] {
         let everywhere = ["http://0.0.0.0:", "http://[::]:", "https://0.0.0.0:", "https://[::]:"]
         return advertiseClients.filter { url in everywhere.contains { url.hasPrefix($0) } }.map {
             "the advertised client URL \($0) is a wildcard address; set --advertise-client-urls"
         }
     }
 
-    private static func slowCall(_ settings: GivenSettings) throws(StartupError) -> TimeAmount {
+    private static func slowRequestThreshold(_ settings: RawSettings) throws(StartupError)
+        -> TimeAmount
+    {
         let flag = "warning-unary-request-duration"
         let text = settings.text(flag)
-        guard let time = GoDuration.parse(text), time >= .zero, time < longestSlowCall else {
+        guard let time = GoDuration.parse(text), time >= .zero, time < maxSlowRequestThreshold
+        else {
             throw .settings(
                 "\(settings.source(flag)) is \"\(text)\"",
                 remedy: "use a duration such as 300ms or 2s, up to ten minutes")
@@ -180,9 +186,9 @@ extension ServerConfiguration {
         return .nanoseconds(Int64(time / .nanoseconds(1)))
     }
 
-    private static func replica(_ settings: GivenSettings) throws(StartupError) -> ReplicaSettings {
-        let heartbeat = try settings.number("heartbeat-interval", in: 1...longestElectionTimeout)
-        let election = try settings.number("election-timeout", in: 1...longestElectionTimeout)
+    private static func replica(_ settings: RawSettings) throws(StartupError) -> ReplicaSettings {
+        let heartbeat = try settings.number("heartbeat-interval", in: 1...maxElectionTimeout)
+        let election = try settings.number("election-timeout", in: 1...maxElectionTimeout)
         guard election >= 5 * heartbeat else {
             throw .settings(
                 "\(settings.source("election-timeout")) \(election) is less than 5 times "
@@ -208,7 +214,7 @@ extension ServerConfiguration {
     }
 
     private static func placement(
-        _ settings: GivenSettings
+        _ settings: RawSettings
     ) throws(StartupError) -> MemberPlacement {
         let zone: String = settings.text("zone")
         guard zone.isEmpty || ZoneName.isValid(zone) else {
@@ -220,11 +226,11 @@ extension ServerConfiguration {
     }
 
     private static func watchProgressMicroseconds(
-        _ settings: GivenSettings
+        _ settings: RawSettings
     ) throws(StartupError) -> UInt64 {
         let flag = "watch-progress-notify-interval"
         let text = settings.text(flag)
-        guard let interval = GoDuration.parse(text), interval >= shortestWatchProgress else {
+        guard let interval = GoDuration.parse(text), interval >= minWatchProgressInterval else {
             throw .settings(
                 "\(settings.source(flag)) is \"\(text)\"",
                 remedy: "use a duration of at least 100ms, such as 10m or 5s")
@@ -233,9 +239,9 @@ extension ServerConfiguration {
     }
 
     private static func initialCluster(
-        _ settings: GivenSettings
+        _ settings: RawSettings
     ) throws(StartupError) -> [(name: String, urls: [String])]? {
-        guard let list = settings.given("initial-cluster") else { return nil }
+        guard let list = settings.explicitValue("initial-cluster") else { return nil }
         let flag = list.source
         var members: [(name: String, urls: [String])] = []
         for part in SettingText.list(list.text) {
@@ -261,7 +267,7 @@ extension ServerConfiguration {
     ///
     /// - Returns: The remaining check that needs name resolution, if any.
     private static func check(
-        _ members: [(name: String, urls: [String])], _ settings: GivenSettings, ownURLs: [String]
+        _ members: [(name: String, urls: [String])], _ settings: RawSettings, ownURLs: [String]
     ) throws(StartupError) -> PeerURLCheck? {
         let name = settings.text("name")
         let flag = settings.source("initial-cluster")
@@ -287,7 +293,7 @@ extension ServerConfiguration {
     }
 }
 
-extension GivenSettings {
+extension RawSettings {
     /// Returns a number setting after checking that it is within `range`.
     func number(_ flag: String, in range: ClosedRange<Int64>) throws(StartupError) -> Int64 {
         let number = number(flag)

@@ -49,11 +49,11 @@ enum SettingsHelp {
         }
         lines += ["", "EXAMPLES"] + examples.split(separator: "\n").map { "  \($0)" }
         for section in Flag.Section.allCases {
-            let flags = FlagTable.all.filter { $0.section == section && $0.isHonoured }
+            let flags = FlagTable.all.filter { $0.section == section && $0.isSupported }
             guard !flags.isEmpty else { continue }
             lines += ["", section.rawValue.uppercased()]
             for flag in flags {
-                let usual = flag.usual.isEmpty ? "" : "  (default: \(flag.usual))"
+                let usual = flag.defaultValue.isEmpty ? "" : "  (default: \(flag.defaultValue))"
                 lines.append("  --\(flag.name) \(flag.placeholder)\(usual)")
                 lines += wrapped(flag.explanation, indent: 6)
             }
@@ -88,8 +88,8 @@ extension Flag {
     /// The flag's help text, or the reason why it is ignored or rejected.
     var explanation: String {
         switch effect {
-        case .honoured(let meaning): meaning
-        case .none(let reason), .refused(let reason, remedy: _): reason
+        case .supported(let meaning): meaning
+        case .none(let reason), .rejected(let reason, remedy: _): reason
         }
     }
 

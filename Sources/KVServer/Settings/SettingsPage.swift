@@ -3,14 +3,14 @@ enum SettingsPage {
     static var text: String {
         var lines = ["## Supported settings", ""]
         for section in Flag.Section.allCases {
-            let flags = FlagTable.all.filter { $0.section == section && $0.isHonoured }
+            let flags = FlagTable.all.filter { $0.section == section && $0.isSupported }
             guard !flags.isEmpty else { continue }
             lines += [
                 "### \(section.rawValue)", "", "| Setting | Default | Description |",
                 "|---|---|---|",
             ]
             lines += flags.map { flag in
-                let usual = flag.usual.isEmpty ? "" : "`\(flag.usual)`"
+                let usual = flag.defaultValue.isEmpty ? "" : "`\(flag.defaultValue)`"
                 return "| \(names(flag)) | \(usual) | \(cell(flag.explanation)) |"
             }
             lines.append("")
@@ -28,7 +28,7 @@ enum SettingsPage {
                 + "errors. Empty values, `false` and etcd's defaults are accepted.", "",
             "| Setting | Reason |", "|---|---|",
         ]
-        lines += grouped { if case .refused = $0.effect { true } else { false } }
+        lines += grouped { if case .rejected = $0.effect { true } else { false } }
         return lines.joined(separator: "\n") + "\n"
     }
 

@@ -14,7 +14,7 @@ struct TLSSettings: Sendable {
     /// Whether a peer's certificate must cover the address that it connects from.
     private(set) var checksMemberAddresses = true
     /// Warnings about settings that are valid but probably unintended.
-    private(set) var notes: [String] = []
+    private(set) var warnings: [String] = []
 
     init() {}
 
@@ -22,19 +22,19 @@ struct TLSSettings: Sendable {
     ///   - clientURLs: The listen URLs for clients and monitoring.
     ///   - peerURLs: The listen URLs for peers.
     init(
-        _ settings: GivenSettings, clientURLs: [Endpoint], peerURLs: [Endpoint]
+        _ settings: RawSettings, clientURLs: [Endpoint], peerURLs: [Endpoint]
     ) throws(StartupError) {
         clients = try options(
             settings,
             TLSFlags(
-                certificate: "cert-file", key: "key-file", authorities: "trusted-ca-file",
-                demand: "client-cert-auth", revocations: "client-crl-file",
+                certificate: "cert-file", key: "key-file", caFile: "trusted-ca-file",
+                requireCertificate: "client-cert-auth", revocations: "client-crl-file",
                 automatic: "auto-tls", commonNames: "client-cert-allowed-cn",
                 hosts: "client-cert-allowed-hostname"),
             endpoints: clientURLs)
         // Prefer HTTP/2, because a client that offers both protocols may need it for gRPC.
         clients?.protocols = ["h2", "http/1.1"]
-        certificatesNameUsers = clients != nil && settings.truth("client-cert-auth")
+        certificatesNameUsers = clients != nil && settings.bool("client-cert-auth")
         if clients == nil, let url = clientURLs.first(where: \.isSecure) {
             throw Self.withoutCertificate(url, "--cert-file and --key-file, or --auto-tls")
         }
@@ -42,13 +42,13 @@ struct TLSSettings: Sendable {
     }
 
     private mutating func readMembers(
-        _ settings: GivenSettings, _ urls: [Endpoint]
+        _ settings: RawSettings, _ urls: [Endpoint]
     ) throws(StartupError) {
         members = try options(
             settings,
             TLSFlags(
                 certificate: "peer-cert-file", key: "peer-key-file",
-                authorities: "peer-trusted-ca-file", demand: "peer-client-cert-auth",
+                caFile: "peer-trusted-ca-file", requireCertificate: "peer-client-cert-auth",
                 revocations: "peer-crl-file", automatic: "peer-auto-tls",
                 commonNames: "peer-cert-allowed-cn", hosts: "peer-cert-allowed-hostname"),
             endpoints: urls)
@@ -56,7 +56,7 @@ struct TLSSettings: Sendable {
             throw Self.withoutCertificate(
                 url, "--peer-cert-file and --peer-key-file, or --peer-auto-tls")
         }
-        checksMemberAddresses = !settings.truth("peer-skip-client-san-verification")
+        checksMemberAddresses = !settings.bool("peer-skip-client-san-verification")
         guard var dialing = members else { return }
         if case .selfSigned = dialing.identity {
             guard !dialing.verifiesPeer else {
@@ -87,8 +87,8 @@ struct TLSSettings: Sendable {
     private struct TLSFlags {
         var certificate: String
         var key: String
-        var authorities: String
-        var demand: String
+        var caFile: String
+        var requireCertificate: String
         var revocations: String
         var automatic: String
         var commonNames: String
@@ -102,17 +102,17 @@ struct TLSSettings: Sendable {
     }
 
     private mutating func options(
-        _ settings: GivenSettings, _ flags: TLSFlags, endpoints: [Endpoint]
+        _ settings: RawSettings, _ flags: TLSFlags, endpoints: [Endpoint]
     ) throws(StartupError) -> TLSOptions? {
         let certificate = Self.file(settings, flags.certificate)
         let key = Self.file(settings, flags.key)
         var options = TLSOptions()
-        let isAutomatic = settings.truth(flags.automatic)
+        let isAutomatic = settings.bool(flags.automatic)
         switch (certificate, key) {
         case (let certificate?, let key?):
             options.identity = .files(certificate: certificate, key: key)
             if isAutomatic {
-                notes.append(
+                warnings.append(
                     "\(settings.source(flags.automatic)) has no effect with \(certificate.setting)"
                 )
             }
@@ -129,18 +129,18 @@ struct TLSSettings: Sendable {
                 "\((one ?? other)?.setting ?? "") is set without --\(missing)",
                 remedy: "set both the certificate and its key")
         }
-        try demands(settings, flags, &options)
+        try readVerification(settings, flags, &options)
         try versions(settings, &options)
         if options.identity == .none {
             if options.verifiesPeer {
                 throw .settings(
-                    "\(settings.source(flags.authorities)) requires TLS to verify certificates",
+                    "\(settings.source(flags.caFile)) requires TLS to verify certificates",
                     remedy: "also set --\(flags.certificate) and --\(flags.key)")
             }
             return nil
         }
         if options.verifiesPeer, let open = endpoints.first(where: { !$0.isSecure }) {
-            notes.append(
+            warnings.append(
                 """
                 \(open) also accepts plaintext connections, which present no certificate; switch \
                 to https:// once they are no longer needed
@@ -150,14 +150,14 @@ struct TLSSettings: Sendable {
     }
 
     /// Reads the requirements for the other side's certificate.
-    private mutating func demands(
-        _ settings: GivenSettings, _ flags: TLSFlags, _ options: inout TLSOptions
+    private mutating func readVerification(
+        _ settings: RawSettings, _ flags: TLSFlags, _ options: inout TLSOptions
     ) throws(StartupError) {
-        options.authorities = Self.file(settings, flags.authorities)
+        options.caFile = Self.file(settings, flags.caFile)
         options.revocations = Self.file(settings, flags.revocations)
         // As in etcd, either setting enables verification.
-        options.verifiesPeer = options.authorities != nil || settings.truth(flags.demand)
-        let given = [flags.commonNames, flags.hosts].filter { settings.given($0) != nil }
+        options.verifiesPeer = options.caFile != nil || settings.bool(flags.requireCertificate)
+        let given = [flags.commonNames, flags.hosts].filter { settings.explicitValue($0) != nil }
         if given.count > 1 {
             throw .settings(
                 "\(settings.source(given[0])) and \(settings.source(given[1])) are mutually "
@@ -171,19 +171,19 @@ struct TLSSettings: Sendable {
         if let needing, !options.verifiesPeer {
             throw .settings(
                 "\(settings.source(needing)) has no effect: certificates are not verified",
-                remedy: "also set --\(flags.authorities)")
+                remedy: "also set --\(flags.caFile)")
         }
-        if options.verifiesPeer, options.authorities == nil, options.identity != .none {
-            notes.append(
+        if options.verifiesPeer, options.caFile == nil, options.identity != .none {
+            warnings.append(
                 """
-                \(settings.source(flags.demand)) accepts certificates from every CA that this \
-                machine trusts; set --\(flags.authorities)
+                \(settings.source(flags.requireCertificate)) accepts certificates from every CA that this \
+                machine trusts; set --\(flags.caFile)
                 """)
         }
     }
 
     private mutating func versions(
-        _ settings: GivenSettings, _ options: inout TLSOptions
+        _ settings: RawSettings, _ options: inout TLSOptions
     ) throws(StartupError) {
         func version(_ flag: String) -> TLSProtocolVersion? {
             TLSProtocolVersion(rawValue: settings.text(flag))
@@ -228,10 +228,10 @@ struct TLSSettings: Sendable {
             options.lowestVersion = .tls13
             note += "; none is left for TLS 1.2, so connections need TLS 1.3"
         }
-        if !notes.contains(note) { notes.append(note) }
+        if !warnings.contains(note) { warnings.append(note) }
     }
 
-    private static func file(_ settings: GivenSettings, _ flag: String) -> TLSFile? {
-        settings.given(flag).map { TLSFile($0.text, setting: $0.source) }
+    private static func file(_ settings: RawSettings, _ flag: String) -> TLSFile? {
+        settings.explicitValue(flag).map { TLSFile($0.text, setting: $0.source) }
     }
 }

@@ -19,7 +19,7 @@ struct YAMLDocument {
         var value: Node
     }
 
-    typealias Failure = YAMLFault
+    typealias Failure = YAMLFileError
 
     private(set) var entries: [Entry] = []
 

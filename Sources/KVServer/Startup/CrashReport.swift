@@ -7,7 +7,7 @@ enum CrashReport {
 
     /// Disables the register dump, unless `SWIFT_BACKTRACE` already controls it. The runtime reads
     /// its settings before `main`, so the process re-executes itself.
-    static func leaveOutMemory() {
+    static func disableMemoryDump() {
         let settings = getenv(variable).map { String(cString: $0) } ?? ""
         guard !settings.contains("registers="), !settings.contains("enable=no") else { return }
         let wanted = (settings.isEmpty ? "" : settings + ",") + "registers=none"

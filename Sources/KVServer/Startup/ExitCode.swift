@@ -13,7 +13,7 @@ final class ExitCode: Sendable {
     func set(_ code: Int32) { promise.succeed(code) }
 
     /// Blocks until the code is set or `limit` has passed, and returns whether it is set.
-    func isDecided(within limit: TimeAmount) -> Bool {
+    func isSet(within limit: TimeAmount) -> Bool {
         let loop: any EventLoop = promise.futureResult.eventLoop
         let outcome: EventLoopPromise<Bool> = loop.makePromise()
         promise.futureResult.whenSuccess { _ in outcome.succeed(true) }

@@ -14,7 +14,7 @@ enum KVServerCommand {
     static func main() {
         let arguments = Array(CommandLine.arguments.dropFirst())
         do throws(StartupError) {
-            try run(arguments, environment: Variables.ofProcess())
+            try run(arguments, environment: EnvironmentSettings.ofProcess())
         } catch {
             let line = Array("Error: kvserver: \(LogText.escaped("\(error)"))\n".utf8)
             _ = write(STDERR_FILENO, line, line.count)
@@ -34,7 +34,7 @@ enum KVServerCommand {
         case .documentation("man"): print(ManualPage.text, terminator: "")
         case .documentation: print(SettingsPage.text, terminator: "")
         case .check:
-            let settings = try GivenSettings(commandLine, environment: environment)
+            let settings = try RawSettings(commandLine, environment: environment)
             try checkIgnoredJoin(settings, environment)
             let check = try StartupCheck(settings)
             print(check.report)
@@ -42,13 +42,13 @@ enum KVServerCommand {
         case .serve:
             // Log rotation and closed terminals send SIGHUP, and there is nothing to reload.
             signal(SIGHUP, SIG_IGN)
-            CrashReport.leaveOutMemory()
-            let settings = try GivenSettings(commandLine, environment: environment)
+            CrashReport.disableMemoryDump()
+            let settings = try RawSettings(commandLine, environment: environment)
             try checkIgnoredJoin(settings, environment)
             let configuration = try ServerConfiguration(settings)
             let logger = logger(settings)
-            tell(settings, logger)
-            for note in configuration.notes { logger.warning("\(note)") }
+            logSources(settings, logger)
+            for note in configuration.warnings { logger.warning("\(note)") }
             try Server.run(configuration, logger: logger)
         }
     }
@@ -57,11 +57,12 @@ enum KVServerCommand {
     /// environment variables, which are ignored with a file, so the added member would bootstrap
     /// its own cluster.
     private static func checkIgnoredJoin(
-        _ settings: GivenSettings, _ environment: [String: String]
+        _ settings: RawSettings, _ environment: [String: String]
     ) throws(StartupError) {
         guard let file = settings.file, let flag = FlagTable["initial-cluster-state"],
-            let variable = Variables(environment).value(of: flag), variable.text == "existing",
-            settings.given(flag.name) == nil,
+            let variable = EnvironmentSettings(environment).value(of: flag),
+            variable.text == "existing",
+            settings.explicitValue(flag.name) == nil,
             let directory = try? ServerConfiguration(settings).dataDirectory,
             DirectoryContent(directory) != .member, RestoreYield.pending(in: directory) == nil
         else { return }
@@ -76,7 +77,7 @@ enum KVServerCommand {
                 """)
     }
 
-    private static func logger(_ settings: GivenSettings) -> Logger {
+    private static func logger(_ settings: RawSettings) -> Logger {
         let format = LogFormat(rawValue: settings.text("log-format")) ?? .console
         var logger = Logger(label: "kvserver") { _ in LineLogHandler(format: format) }
         logger.logLevel =
@@ -92,17 +93,17 @@ enum KVServerCommand {
     }
 
     /// Logs the sources of the settings, and warns about the ignored ones.
-    private static func tell(_ settings: GivenSettings, _ logger: Logger) {
+    private static func logSources(_ settings: RawSettings, _ logger: Logger) {
         func names(_ names: [String]) -> Logger.Metadata {
             ["names": "\(names.joined(separator: ","))"]
         }
         if let file = settings.file {
             logger.info("using a configuration file", metadata: ["file": "\(file)"])
         }
-        if !settings.overruled.isEmpty {
+        if !settings.overridden.isEmpty {
             logger.warning(
                 "ignoring flags and environment variables because a configuration file is used",
-                metadata: names(settings.overruled))
+                metadata: names(settings.overridden))
         }
         let variables = settings.variables
         if !variables.isEmpty {
@@ -113,6 +114,6 @@ enum KVServerCommand {
                 "ignoring environment variables that match no flag",
                 metadata: names(settings.unknownVariables))
         }
-        for note in settings.notes { logger.warning("\(note)") }
+        for note in settings.warnings { logger.warning("\(note)") }
     }
 }

@@ -25,7 +25,7 @@ extension SocketListener {
                         try SocketListener(
                             address: address, backlog: backlog, loop: loop,
                             addHandlers: addAll,
-                            turnsAway: { descriptor in
+                            rejects: { descriptor in
                                 guard let openFiles, descriptor >= openFiles.clientCeiling else {
                                     return false
                                 }

@@ -21,12 +21,12 @@ final class Node: @unchecked Sendable {
     private let audit: AuditLog?
     private let peers: PeerNetwork
     private let replica: ReplicaLoop
-    private let host: HostWatch
-    private let journal: CallJournal
+    private let host: HostMonitor
+    private let requestObserver: RequestObserver
     private let clients: ClientListener
     private let fenceReceiver: FenceReceiver
     private var fenceSender: FenceSender?
-    private var foundingDoubt: FoundingDoubt?
+    private var duplicateBootstrapDetector: DuplicateBootstrapDetector?
     private var isStopping = false
 
     /// How long a stopping member waits for its last audit lines to be written.
@@ -69,15 +69,15 @@ final class Node: @unchecked Sendable {
             snapshotDisk: snapshotDisk, audit: audit, loop: loop, logger: logger
         ) { failure in
             logger.critical("stopping: \(failure)")
-            if case .log = failure { applyRecord.noteOrderlyStop() }
+            if case .log = failure { applyRecord.recordOrderlyStop() }
             exit.set(ExitStatus(failure).rawValue)
         }
-        host = HostWatch(
+        host = HostMonitor(
             directory: directory, openFiles: openFiles, loop: loop, thread: backgroundDisk
         ) { [logWriter] in logWriter.syncTimes.microseconds() }
         host.certificates = { security.expiries }
-        journal = CallJournal(
-            counts: replica.callCounts, slowCall: configuration.slowCall,
+        requestObserver = RequestObserver(
+            counts: replica.requestCounts, slowCall: configuration.slowRequestThreshold,
             tracer: configuration.tracing.map {
                 Tracer(
                     $0, loop: loop, exporter: TraceExporter($0, logger: logger),
@@ -85,10 +85,10 @@ final class Node: @unchecked Sendable {
             }, logger: logger
         ) { [replica] in replica.steps(of: $0, from: $1, to: $2) }
         clients = ClientListener(
-            replica: replica, host: host, journal: journal,
+            replica: replica, host: host, journal: requestObserver,
             metrics: MemberMetrics(
                 replica: replica, peers: peers, host: host, logWriter: logWriter,
-                tracer: journal.tracer),
+                tracer: requestObserver.tracer),
             configuration: configuration, openFiles: openFiles, security: security.clients,
             loop: loop, logger: logger)
         fenceReceiver = FenceReceiver(
@@ -115,14 +115,14 @@ final class Node: @unchecked Sendable {
         peers.onRecord = { member in
             (replica.directoryID(of: member), replica.status.leader != nil)
         }
-        let doubt = FoundingDoubt(
+        let detector = DuplicateBootstrapDetector(
             identity: identity, dialer: security.dialer, members: { replica.status.members }
         ) { [logger] error in
             logger.critical("stopping: \(error)")
             exit.set(error.exitStatus.rawValue)
         }
-        foundingDoubt = doubt
-        peers.wasRefused = { endpoint in doubt.ask(endpoint) }
+        duplicateBootstrapDetector = detector
+        peers.wasRejected = { endpoint in detector.inquire(endpoint) }
         logWriter.completed = { completion in replica.submit(.diskCompleted(completion)) }
     }
 
@@ -142,7 +142,7 @@ final class Node: @unchecked Sendable {
     /// Resumes fencing from the state in the data directory. Call it before `start`.
     func resumeFencing(_ fence: Fence?, plan: FencingPlan?, dialer: PeerDialer) {
         if let fence { fenceReceiver.resume(fence) }
-        foundingDoubt?.supersededClusterID = plan?.sourceClusterID
+        duplicateBootstrapDetector?.supersededClusterID = plan?.sourceClusterID
         fenceSender = plan.map {
             FenceSender(
                 $0, clusterID: replica.status.clusterID, directory: configuration.dataDirectory,
@@ -180,20 +180,20 @@ final class Node: @unchecked Sendable {
         clients.stopAccepting()
         replica.submit(.shuttingDown)
         // Run after the event just submitted, so that the status shows the transfer.
-        loop.execute { self.waitForHandOver(until: .now() + limit) }
+        loop.execute { self.waitForDrain(until: .now() + limit) }
     }
 
     /// Polls until leadership is transferred and all requests are complete, then closes everything.
-    private func waitForHandOver(until deadline: NIODeadline) {
+    private func waitForDrain(until deadline: NIODeadline) {
         let status = replica.status
         // A leader without a reachable successor starts no transfer, and need not wait.
         let isFree = status.isLeader ? !status.isTransferring : !status.isDrainingForwards
         guard (isFree && clients.isIdle) || .now() >= deadline else {
-            loop.scheduleTask(in: .milliseconds(2)) { self.waitForHandOver(until: deadline) }
+            loop.scheduleTask(in: .milliseconds(2)) { self.waitForDrain(until: deadline) }
             return
         }
         clients.close()
-        journal.tracer?.export()
+        requestObserver.tracer?.export()
         host.close()
         fenceSender?.close()
         peers.close()

@@ -14,7 +14,7 @@ import Synchronization
 /// The lifecycle of a kvserver process, from startup to exit.
 enum Server {
     /// How long a stopping member waits for the leadership transfer and for its last responses.
-    private static let handOverLimit = TimeAmount.seconds(2)
+    private static let shutdownTimeout = TimeAmount.seconds(2)
     private static let stopSignals = [SIGTERM, SIGINT]
     /// If the startup takes longer than this, health probes are served on the client URLs.
     private static let slowStart = TimeAmount.seconds(2)
@@ -29,7 +29,7 @@ enum Server {
         // Until the node runs there is nothing to transfer or finish, so a signal exits
         // immediately.
         let early = SignalWatch(signals: stopSignals) { _ in
-            applyRecord.noteOrderlyStop()
+            applyRecord.recordOrderlyStop()
             _exit(ExitStatus.done.rawValue)
         }
         let loop = SocketLoop(idlePolling: configuration.idlePoll)
@@ -43,8 +43,8 @@ enum Server {
         }
         let probes = StartupProbes(
             configuration, security: security, openFiles: openFiles, logger: logger)
-        if let entry = applyRecord.hopelessEntry {
-            waitBeside(entry, configuration, probes, logger)
+        if let entry = applyRecord.crashLoopEntry {
+            waitForOperator(entry, configuration, probes, logger)
         }
         probes.waiting("the member is starting", after: slowStart)
         let boot = UInt64.random(in: .min ... .max)
@@ -63,7 +63,7 @@ enum Server {
                     exit: exit)
             }.wait()
             // Like a single initial member, first listen for a cluster that has this member on
-            // record (`FoundingDoubt`).
+            // record (`DuplicateBootstrapDetector`).
             let listensFirst: Bool =
                 isUnused && restore == nil && fencingPlan == nil && configuration.waitsForMembers
             try loop.submit {
@@ -77,18 +77,18 @@ enum Server {
                 if !listensFirst { try node.serve() }
             }.wait()
             if listensFirst {
-                if exit.isDecided(within: ClusterFounding.listeningTime) { Glibc.exit(exit.wait()) }
+                if exit.isSet(within: ClusterBootstrap.listeningTime) { Glibc.exit(exit.wait()) }
                 try loop.submit { try node.serve() }.wait()
             }
         } catch {
             throw StartupError.listening(error)
         }
         let signals = SignalWatch(signals: stopSignals) { number in
-            applyRecord.noteOrderlyStop()
+            applyRecord.recordOrderlyStop()
             isStopRequested.store(true, ordering: .relaxed)
             logger.info("stopping", metadata: ["signal": "\(number)"])
             ServiceManager.notify("STOPPING=1", "STATUS=stopping")
-            loop.execute { node.shutDown(limit: handOverLimit) }
+            loop.execute { node.shutDown(limit: shutdownTimeout) }
         }
         early.cancel()
         logger.info(
@@ -118,7 +118,7 @@ enum Server {
         var disk: PosixDisk = PosixDisk(directory: configuration.dataDirectory)
         defer { disk.closeAll() }
         return DirectoryContent(configuration.dataDirectory) == .member
-            && (try? StartRecord.load(from: &disk))?.numbers.isEmpty == true
+            && (try? StartRecord.load(from: &disk))?.startIDs.isEmpty == true
     }
 
     private static func lock(_ directory: String) throws(StartupError) -> DirectoryLock {
@@ -131,7 +131,7 @@ enum Server {
 
     /// Reports the entry that keeps crashing this member and waits for the operator, to avoid a
     /// crash loop.
-    private static func waitBeside(
+    private static func waitForOperator(
         _ entry: UInt64, _ configuration: ServerConfiguration, _ probes: StartupProbes,
         _ logger: Logger
     ) -> Never {
@@ -139,7 +139,7 @@ enum Server {
             "entry \(entry) of the log stopped this member; see the member's log for the remedy")
         logger.critical(
             """
-            entry \(entry) of the log stopped this member \(ApplyRecord.patience) times; it now \
+            entry \(entry) of the log stopped this member \(ApplyRecord.maxCrashes) times; it now \
             waits without serving. Keep the data directory and report the entry. Then delete the \
             file "applying" and start a release that can apply the entry, or remove this member \
             and add it again
@@ -165,30 +165,30 @@ enum Server {
             try RestoreYield.setFilesAside(restore, in: configuration.dataDirectory, logger: logger)
             return (nil, restore)
         }
-        var place: ClusterJoin.Place?
+        var assignment: ClusterJoin.Assignment?
         if known == nil {
             var notice = WaitingNotice(probes: probes, logger: logger)
             if restore == nil { try configuration.peerURLCheck?.wait(&notice) }
             if configuration.isNewCluster, restore == nil {
-                place = try ClusterFounding(
+                assignment = try ClusterBootstrap(
                     configuration, ports: ports, security: security, logger: logger
-                ).place(&notice)
+                ).waitForPeers(&notice)
             } else {
                 try ports.hold(configuration.listenPeers, logger: logger)
-                place = try ClusterJoin(
+                assignment = try ClusterJoin(
                     configuration, restore: restore, dialer: security.dialer, logger: logger
-                ).place(&notice)
+                ).waitForAssignment(&notice)
             }
         }
         probes.waiting("the member is loading its data directory", after: slowStart)
-        return try reading(configuration) { [place] () throws(LogError) in
+        return try reading(configuration) { [assignment] () throws(LogError) in
             let identity: DirectoryIdentity
             if let known {
                 identity = known
                 // A restore generates random IDs, which never match the settings.
-                if restore == nil { compare(known, with: configuration, logger) }
+                if restore == nil { warnIfSettingsDiffer(known, with: configuration, logger) }
             } else {
-                identity = try bootstrap(configuration, joining: place, &disk)
+                identity = try bootstrap(configuration, joining: assignment, &disk)
                 logger.info("initialized a new data directory")
             }
             var recovered = try RecoveredReplica.open(
@@ -199,7 +199,7 @@ enum Server {
                 logger.warning(
                     "truncated a torn write left by a crash", metadata: ["at": "\(torn)"])
             }
-            return (recovered, place?.restore ?? restore)
+            return (recovered, assignment?.restore ?? restore)
         }
     }
 
@@ -231,7 +231,7 @@ enum Server {
 
     /// Warns if the bootstrap settings describe a different member, which may indicate the wrong
     /// directory. As in etcd, the directory's identity takes precedence.
-    private static func compare(
+    private static func warnIfSettingsDiffer(
         _ identity: DirectoryIdentity, with configuration: ServerConfiguration, _ logger: Logger
     ) {
         let isSame =
@@ -250,21 +250,21 @@ enum Server {
     }
 
     private static func bootstrap(
-        _ configuration: ServerConfiguration, joining place: ClusterJoin.Place?,
+        _ configuration: ServerConfiguration, joining assignment: ClusterJoin.Assignment?,
         _ disk: inout PosixDisk
     ) throws(LogError) -> DirectoryIdentity {
-        guard let memberID = place?.memberID ?? configuration.initialMemberID else {
+        guard let memberID = assignment?.memberID ?? configuration.initialMemberID else {
             preconditionFailure("--initial-cluster must have been checked to list this member")
         }
         var generator = SystemRandomNumberGenerator()
         let identity = DirectoryIdentity(
-            clusterID: place?.clusterID ?? configuration.initialClusterID, memberID: memberID,
+            clusterID: assignment?.clusterID ?? configuration.initialClusterID, memberID: memberID,
             directoryID: DirectoryID(high: generator.next(), low: generator.next()))
-        try place?.restore?.save(to: &disk)
+        try assignment?.restore?.save(to: &disk)
         try RecoveredReplica.initialize(
             &disk, identity: identity,
-            membership: place?.membership ?? configuration.initialMembership,
-            isJoining: place != nil, settings: configuration.replica.log)
+            membership: assignment?.membership ?? configuration.initialMembership,
+            isJoining: assignment != nil, settings: configuration.replica.log)
         do throws(DiskError) { try disk.syncParentDirectory() } catch { throw .disk(error) }
         return identity
     }

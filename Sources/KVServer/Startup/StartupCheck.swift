@@ -12,7 +12,7 @@ import SocketTransport
 /// would prevent it. It resolves host names, but does not modify anything, listen or connect.
 struct StartupCheck {
     /// The disk space for the log's first segments, plus a margin for the next ones.
-    private static let leastFreeBytes: UInt64 = 96 << 20
+    private static let minFreeBytes: UInt64 = 96 << 20
 
     private let configuration: ServerConfiguration
     private var lines: [(title: String, text: String)] = []
@@ -20,7 +20,7 @@ struct StartupCheck {
     /// Whether a process holds the data directory, and therefore the ports.
     private var isRunning: Bool = false
 
-    init(_ settings: GivenSettings) throws(StartupError) {
+    init(_ settings: RawSettings) throws(StartupError) {
         configuration = try ServerConfiguration(settings)
         if let file = settings.file { add("settings", file) }
         let content = DirectoryContent(configuration.dataDirectory)
@@ -41,11 +41,11 @@ struct StartupCheck {
         lookUpNames(isFirstStart: content != .member)
         checkListenAddresses()
         if content != .member { checkPeerURLs() }
-        if !settings.overruled.isEmpty {
-            add("ignored", settings.overruled.joined(separator: ", ") + ": overridden by the file")
+        if !settings.overridden.isEmpty {
+            add("ignored", settings.overridden.joined(separator: ", ") + ": overridden by the file")
         }
         for name in settings.unknownVariables { add("ignored", "\(name): matches no flag") }
-        for note in settings.notes + configuration.notes { add("note", note) }
+        for note in settings.warnings + configuration.warnings { add("note", note) }
     }
 
     /// The output: one line for each finding, then the result.
@@ -101,7 +101,9 @@ struct StartupCheck {
                     "TLS",
                     "\(others) are shown \(certificate.title) for \(names), valid until "
                         + CalendarTime(seconds: certificate.notAfter).text)
-                if let objection = material.ownObjection { problems.append("\(objection)") }
+                if let rejection = material.ownCertificateProblem {
+                    problems.append("\(rejection)")
+                }
             } catch {
                 problems.append("\(error)")
             }
@@ -136,27 +138,29 @@ struct StartupCheck {
             return
         }
         let free = Self.freeBytes(place)
-        let room = free.map { ", \($0 >> 20) MiB free" } ?? ""
-        guard content == .missing || checkFiles(in: path) else { return add("data", path + room) }
+        let freeSpace = free.map { ", \($0 >> 20) MiB free" } ?? ""
+        guard content == .missing || checkFiles(in: path) else {
+            return add("data", path + freeSpace)
+        }
         switch content {
-        case .missing: add("data", "\(path) will be created\(room)")
+        case .missing: add("data", "\(path) will be created\(freeSpace)")
         case .unused(let count):
             let state: String = count == 0 ? "is empty" : "has \(count) files, but no member data"
-            add("data", "\(path) \(state)\(room)")
+            add("data", "\(path) \(state)\(freeSpace)")
             // A member that is waiting for its peers has locked the directory but not initialized
             // it.
             do { _ = try DirectoryLock(reading: path) } catch { isRunning = true }
         case .etcd: preconditionFailure("the configuration rejects an etcd directory")
-        case .member: inspectMember(path, room)
+        case .member: inspectMember(path, freeSpace)
         }
-        if content != .member, let free, free < Self.leastFreeBytes {
-            problems.append("a new member needs \(Self.leastFreeBytes >> 20) MiB; free disk space")
+        if content != .member, let free, free < Self.minFreeBytes {
+            problems.append("a new member needs \(Self.minFreeBytes >> 20) MiB; free disk space")
         }
     }
 
     /// Returns whether the current user can open the member's files as a startup would.
     private mutating func checkFiles(in path: String) -> Bool {
-        var disk = UntouchedDisk(directory: path)
+        var disk = ReadOnlyDisk(directory: path)
         var directory = stat()
         guard stat(path, &directory) == 0, directory.st_mode & S_IFMT == S_IFDIR else {
             problems.append("\(path) is not a directory; check --data-dir")
@@ -189,20 +193,20 @@ struct StartupCheck {
         return true
     }
 
-    private mutating func inspectMember(_ path: String, _ room: String) {
+    private mutating func inspectMember(_ path: String, _ freeSpace: String) {
         do throws(DirectoryLockError) {
             let lock = try DirectoryLock(reading: path)
-            readMember(path, room)
+            readMember(path, freeSpace)
             withExtendedLifetime(lock) {}
         } catch {
             isRunning = true
             // A running member is writing to the directory, which would look like corruption.
-            add("data", "\(error.cause); it was not checked\(room)")
+            add("data", "\(error.cause); it was not checked\(freeSpace)")
         }
     }
 
-    private mutating func readMember(_ path: String, _ room: String) {
-        var disk = UntouchedDisk(directory: path)
+    private mutating func readMember(_ path: String, _ freeSpace: String) {
+        var disk = ReadOnlyDisk(directory: path)
         do throws(LogError) {
             guard let identity = try DirectoryIdentity.load(from: &disk) else { return }
             let restore = try RestoreRecord.load(from: &disk, identity: identity)
@@ -215,20 +219,20 @@ struct StartupCheck {
                 "data",
                 "\(path) is intact: member \(String(identity.memberID, radix: 16)) of cluster "
                     + "\(String(identity.clusterID, radix: 16)), \(recovered.entryCount) entries in its "
-                    + "log\(room)")
+                    + "log\(freeSpace)")
             checkReplay(of: recovered, in: path)
         } catch {
-            add("data", "\(path)\(room)")
+            add("data", "\(path)\(freeSpace)")
             problems.append("\(StartupError(error, in: path))")
         }
     }
 
     /// Checks for problems that would stop a member after it has opened its directory.
     private mutating func checkReplay(of recovered: RecoveredReplica, in path: String) {
-        if let entry = Self.hopelessEntry(in: path) {
+        if let entry = Self.crashLoopEntry(in: path) {
             return problems.append(
                 """
-                entry \(entry) of the log stopped this member \(ApplyRecord.patience) times, so it \
+                entry \(entry) of the log stopped this member \(ApplyRecord.maxCrashes) times, so it \
                 would wait instead of serving; keep the data directory, and report the entry
                 """)
         }
@@ -242,7 +246,7 @@ struct StartupCheck {
 
     /// Returns the entry that keeps crashing the member, if any. It opens a copy of the apply
     /// record, because opening the record updates it.
-    private static func hopelessEntry(in path: String) -> UInt64? {
+    private static func crashLoopEntry(in path: String) -> UInt64? {
         guard let record = try? FileBytes.read(path + "/applying", maxBytes: 1 << 12) else {
             return nil
         }
@@ -254,7 +258,7 @@ struct StartupCheck {
             rmdir(copy)
         }
         try? AtomicFile.write(record, to: copy + "/applying", isSynced: false)
-        return (try? ApplyRecord(directory: copy))?.hopelessEntry
+        return (try? ApplyRecord(directory: copy))?.crashLoopEntry
     }
 
     private static func parent(of path: String) -> String {

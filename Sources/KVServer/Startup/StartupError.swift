@@ -15,7 +15,7 @@ struct StartupError: Error, CustomStringConvertible {
     /// Returns the error for an invalid setting.
     static func settings(_ cause: String, remedy: String) -> StartupError {
         var error = StartupError(cause, remedy: remedy)
-        error.exitStatus = .wrongSettings
+        error.exitStatus = .invalidSettings
         return error
     }
 
@@ -37,7 +37,7 @@ enum ExitStatus: Int32 {
     /// The member failed to start or to keep running. A restart may help.
     case failed = 1
     /// `EX_USAGE` of sysexits.h.
-    case wrongSettings = 64
+    case invalidSettings = 64
     /// `EX_DATAERR` of sysexits.h.
     case unusableDirectory = 65
 
@@ -45,7 +45,7 @@ enum ExitStatus: Int32 {
     init(_ failure: ReplicaFailure) {
         self =
             switch failure {
-            case .diverged, .outdatedDirectory: .unusableDirectory
+            case .diverged, .staleDirectory: .unusableDirectory
             case .log(let error):
                 if case .disk = error { .failed } else { .unusableDirectory }
             case .unreadableEntry: .failed

@@ -23,7 +23,7 @@ final class ApplyRecord: @unchecked Sendable {
     }
     private static let byteCount = 32
     /// The number of crashes at one entry after which the member stops trying.
-    static let patience: UInt64 = 2
+    static let maxCrashes: UInt64 = 2
 
     private let slots: UnsafeMutablePointer<UInt64>
 
@@ -31,8 +31,8 @@ final class ApplyRecord: @unchecked Sendable {
     init(directory: String) throws(StartupError) {
         let path = directory + "/applying"
         let descriptor = uninterrupted { open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
-        let hasRoom = descriptor >= 0 && Self.takeRoom(descriptor)
-        guard hasRoom || errno == ENOSPC || errno == EDQUOT else {
+        let isAllocated = descriptor >= 0 && Self.allocateSpace(descriptor)
+        guard isAllocated || errno == ENOSPC || errno == EDQUOT else {
             throw StartupError(
                 "cannot open \(path): \(String(cString: strerror(errno)))",
                 remedy: "check that --data-dir is writable")
@@ -40,10 +40,11 @@ final class ApplyRecord: @unchecked Sendable {
         defer { if descriptor >= 0 { close(descriptor) } }
         // On a full disk, keep the record only in memory. Serving reads matters more than detecting
         // a crash loop.
-        let flags = hasRoom ? MAP_SHARED : MAP_PRIVATE | MAP_ANONYMOUS
+        let flags = isAllocated ? MAP_SHARED : MAP_PRIVATE | MAP_ANONYMOUS
         guard
             let page = mmap(
-                nil, Self.byteCount, PROT_READ | PROT_WRITE, flags, hasRoom ? descriptor : -1, 0),
+                nil, Self.byteCount, PROT_READ | PROT_WRITE, flags, isAllocated ? descriptor : -1, 0
+            ),
             page != MAP_FAILED
         else {
             throw StartupError(
@@ -52,12 +53,12 @@ final class ApplyRecord: @unchecked Sendable {
         }
         // The mapping holds the four slots and lives as long as the process.
         slots = page.bindMemory(to: UInt64.self, capacity: 4)
-        noteLastRun()
+        recordLastRun()
     }
 
     /// Allocates the record's disk space by rewriting its bytes, padded with zeros. A store to a
     /// mapped page without disk space would kill the process.
-    private static func takeRoom(_ descriptor: Int32) -> Bool {
+    private static func allocateSpace(_ descriptor: Int32) -> Bool {
         var bytes = [UInt8](repeating: 0, count: byteCount)
         while true {
             let read = pread(descriptor, &bytes, byteCount, 0)
@@ -68,7 +69,7 @@ final class ApplyRecord: @unchecked Sendable {
         }
     }
 
-    private func noteLastRun() {
+    private func recordLastRun() {
         let (current, wasOrderly) = (slots[Slot.current], slots[Slot.isOrderly] != 0)
         (slots[Slot.current], slots[Slot.isOrderly]) = (0, 0)
         guard current != 0, !wasOrderly else { return }
@@ -77,13 +78,13 @@ final class ApplyRecord: @unchecked Sendable {
     }
 
     /// The entry that has crashed this member too often, if any.
-    var hopelessEntry: UInt64? {
-        slots[Slot.count] >= Self.patience ? slots[Slot.stopped] : nil
+    var crashLoopEntry: UInt64? {
+        slots[Slot.count] >= Self.maxCrashes ? slots[Slot.stopped] : nil
     }
 
     /// Records that the process is about to exit for a reason other than an entry. A large entry
     /// may still be in progress, and SIGKILL may follow if it takes too long.
-    func noteOrderlyStop() { slots[Slot.isOrderly] = 1 }
+    func recordOrderlyStop() { slots[Slot.isOrderly] = 1 }
 
     /// Records that the entry is about to be applied.
     func begin(_ index: UInt64) { slots[Slot.current] = index }

@@ -13,7 +13,7 @@ import SocketTransport
 ///
 /// The loop must not wait for the disk, so a thread takes the writes that the kernel cannot start
 /// immediately, and all writes where asynchronous I/O is unavailable. The thread also updates the
-/// file's modification time (`FileTimes`) for the next batch while the current one is in progress.
+/// file's modification time (`ModificationTimeUpdater`) for the next batch while the current one is in progress.
 ///
 /// `@unchecked Sendable`: used on its loop only. The thread retains it only to hop back to the
 /// loop.
@@ -25,7 +25,7 @@ final class LogWriter: @unchecked Sendable {
     private let loop: SocketLoop
     private let logger: Logger
     private let thread: DiskThread
-    private let times: FileTimes
+    private let modificationTime: ModificationTimeUpdater
     /// Called on the loop when an operation completes.
     var completed: ((DiskCompletion) -> Void)?
     /// The disk's recent sync latencies.
@@ -46,15 +46,15 @@ final class LogWriter: @unchecked Sendable {
         self.loop = loop
         self.logger = logger
         thread = DiskThread(directory: directory, writesDirectly: true)
-        times = FileTimes(loop: loop, thread: thread)
+        modificationTime = ModificationTimeUpdater(loop: loop, thread: thread)
         do throws(KernelWriter.Unavailable) {
             kernel = try KernelWriter(loop: loop) { [unowned self] in collect() }
         } catch {
-            sayUnavailable(error.reason)
+            logUnavailable(error.reason)
         }
     }
 
-    private func sayUnavailable(_ reason: String) {
+    private func logUnavailable(_ reason: String) {
         logger.info(
             "asynchronous I/O is unavailable; a thread writes the log",
             metadata: ["reason": "\(reason)"])
@@ -67,11 +67,11 @@ final class LogWriter: @unchecked Sendable {
         syncTimes.begin(operation)
         if !isForKernel(operation) {
             performOnThread(operation)
-        } else if times.isNoted {
+        } else if modificationTime.isCurrent {
             begin(operation)
         } else {
             waiting = operation
-            noteTime()
+            updateModificationTime()
         }
     }
 
@@ -105,7 +105,7 @@ final class LogWriter: @unchecked Sendable {
         case .written(batch.byteCount): finish(batch.operation, .success([]))
         case .written, .interrupted: performOnThread(batch.operation)
         case .unsupported(let reason):
-            giveUp(reason)
+            fallBackToThread(reason)
             performOnThread(batch.operation)
         case .failed(let code):
             // Never retry a failed write, because the kernel may have dropped the bytes.
@@ -123,8 +123,8 @@ final class LogWriter: @unchecked Sendable {
         completed?(completion)
     }
 
-    private func giveUp(_ reason: String) {
-        sayUnavailable(reason)
+    private func fallBackToThread(_ reason: String) {
+        logUnavailable(reason)
         stopUsingKernel()
     }
 
@@ -140,16 +140,16 @@ final class LogWriter: @unchecked Sendable {
 
     /// Updates the modification time while a batch is in progress, so that the next batch need not
     /// wait for it. Call it at the end of each turn.
-    func noteTimeAhead() {
-        if pending != nil, !times.isNoted { noteTime() }
+    func updateModificationTimeAhead() {
+        if pending != nil, !modificationTime.isCurrent { updateModificationTime() }
     }
 
-    private func noteTime() {
+    private func updateModificationTime() {
         guard let segment else { return }
-        times.note(segment.descriptor) { [self] in
+        modificationTime.update(segment.descriptor) { [self] in
             guard let operation = waiting else { return }
             waiting = nil
-            if times.isNoted { begin(operation) } else { performOnThread(operation) }
+            if modificationTime.isCurrent { begin(operation) } else { performOnThread(operation) }
         }
     }
 
@@ -169,18 +169,18 @@ final class LogWriter: @unchecked Sendable {
             // Close it on this thread, because closing the last descriptor of a removed file can be
             // slow.
             if let former { Glibc.close(former) }
-            let tick = FileTimes.tick()
+            let tick = ModificationTimeUpdater.tick()
             let completion = operation.perform(on: &disk)
             let opened = opening.flatMap { file in disk.duplicate(file).map { (file, $0) } }
             // Drop the pages that the startup read. The kernel would otherwise have to invalidate
             // them before each batch, and could not start it without blocking.
             if let opened { posix_fadvise(opened.1, 0, 0, POSIX_FADV_DONTNEED) }
             loop.execute { [self] in
-                times.noteWrite(at: tick)
+                modificationTime.recordWrite(at: tick)
                 if let opened {
                     segment = opened
                 } else if opening != nil, case .success = completion.result {
-                    giveUp("no descriptor for direct writes")
+                    fallBackToThread("no descriptor for direct writes")
                 }
                 complete(completion)
             }

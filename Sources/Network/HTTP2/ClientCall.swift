@@ -51,13 +51,13 @@ final class ClientCall {
 
 /// Collects the single message of a unary response, then resumes the caller.
 final class UnaryReceiver {
-    typealias Answer = Result<[UInt8], GRPCCallError>
+    typealias Response = Result<[UInt8], GRPCCallError>
 
-    private let continuation: CheckedContinuation<Answer, Never>
+    private let continuation: CheckedContinuation<Response, Never>
     private var message: [UInt8]?
     private var hasTooMany = false
 
-    init(_ continuation: CheckedContinuation<Answer, Never>) {
+    init(_ continuation: CheckedContinuation<Response, Never>) {
         self.continuation = continuation
     }
 
@@ -67,7 +67,7 @@ final class UnaryReceiver {
 
     func finish(_ outcome: ClientCore.Outcome) {
         switch outcome {
-        case .answered(let status, let trailers):
+        case .responded(let status, let trailers):
             guard status.code == .ok else {
                 let error = GRPCCallError(reach: .answered, status: status, trailers: trailers)
                 return continuation.resume(returning: .failure(error))

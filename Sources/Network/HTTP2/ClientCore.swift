@@ -15,11 +15,11 @@ package struct ClientCore: ~Copyable {
         /// A stream's backlog of unsent bytes has fallen below the threshold.
         case drained(StreamID, tag: UInt64)
         /// The server's settings arrived, and may allow more streams.
-        case settled
+        case settingsReceived
         /// The server accepts no new calls on this connection.
         case draining
         /// The server acknowledged a PING.
-        case pingAnswered
+        case pingAcknowledged
         /// The connection has failed. Write the outbound bytes and close it.
         case failed(HTTP2ConnectionError)
     }
@@ -27,7 +27,7 @@ package struct ClientCore: ~Copyable {
     /// How a call ended.
     package enum Outcome: Equatable {
         /// The server's status and extra trailers.
-        case answered(GRPCStatus, trailers: [ResponseField])
+        case responded(GRPCStatus, trailers: [ResponseField])
         /// No complete response arrived.
         case failed(GRPCCallError)
     }
@@ -68,8 +68,8 @@ package struct ClientCore: ~Copyable {
             case .goAway(let last, _):
                 handleGoAway(last)
                 return .draining
-            case .settled: return .settled
-            case .pingAnswered: return .pingAnswered
+            case .settingsReceived: return .settingsReceived
+            case .pingAcknowledged: return .pingAcknowledged
             case .failed(let error): return .failed(error)
             }
         }
@@ -93,7 +93,7 @@ package struct ClientCore: ~Copyable {
             }
             engine.streams[slot].hasReceivedHeaders = false
         case .end(let status, let trailers):
-            finish(id, tag, .answered(status, trailers: trailers))
+            finish(id, tag, .responded(status, trailers: trailers))
         case .malformed:
             engine.resetStream(id, .protocolError)
             finish(id, tag, .failed(GRPCCallError(reset: .protocolError)))

@@ -36,9 +36,9 @@ package struct Engine<Parsed>: ~Copyable {
         /// The peer sent GOAWAY: it opens no more streams and serves none above `lastStreamID`.
         case goAway(lastStreamID: StreamID, HTTP2ErrorCode)
         /// The peer changed its settings.
-        case settled
+        case settingsReceived
         /// The peer acknowledged our PING.
-        case pingAnswered(UInt64)
+        case pingAcknowledged(UInt64)
         /// The connection has failed. Write the outbound bytes and close it.
         case failed(HTTP2ConnectionError)
     }
@@ -118,11 +118,11 @@ package struct Engine<Parsed>: ~Copyable {
     /// The payload of the PING whose acknowledgement shows that the first GOAWAY has arrived.
     static var shutdownPing: UInt64 { 0x6d61_7274_6c65_7400 }
     /// The payload of the keepalive PING that is sent to an idle peer.
-    static var lifePing: UInt64 { 0x6d61_7274_6c65_7401 }
+    static var keepalivePing: UInt64 { 0x6d61_7274_6c65_7401 }
     /// The maximum size of a sent frame, which is small enough that streams take turns.
     static var largestFrameSent: Int { 65_536 }
     /// The largest buffer that an idle connection retains. It is not charged to any memory budget.
-    static var keptOutboundBytes: Int { 8_192 }
+    static var maxRetainedOutboundBytes: Int { 8_192 }
 
     init(
         role: Role, limits: HTTP2Limits,
@@ -186,7 +186,7 @@ package struct Engine<Parsed>: ~Copyable {
         reader.releaseIfEmpty()
         pump()
         while let id = drained.popFirst() {
-            if let slot = streams.find(id), !isAnswered(slot) {
+            if let slot = streams.find(id), !hasResponded(slot) {
                 return .drained(StreamID(id), tag: streams[slot].tag)
             }
         }
@@ -240,7 +240,7 @@ package struct Engine<Parsed>: ~Copyable {
         try countStreamReset()
         let id = streams[slot].id
         let tag = streams[slot].tag
-        let isSilent = isAnswered(slot)
+        let isSilent = hasResponded(slot)
         writeReset(id, code)
         removeStream(slot)
         return isSilent ? nil : .reset(StreamID(id), tag: tag, code, isOurs: true)
@@ -248,7 +248,7 @@ package struct Engine<Parsed>: ~Copyable {
 
     /// Returns whether a server has finished the response and is only sending its remaining bytes.
     /// The owner gets no more events for such a stream.
-    func isAnswered(_ slot: Int) -> Bool {
+    func hasResponded(_ slot: Int) -> Bool {
         role == .server && streams[slot].unsentEnd != nil
     }
 

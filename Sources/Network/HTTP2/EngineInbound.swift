@@ -129,7 +129,7 @@ extension Engine {
             return nil
         }
         if cursor.range.isEmpty { return finishBody(slot, cursor) }
-        if isAnswered(slot) {
+        if hasResponded(slot) {
             cursor.range = cursor.range.upperBound..<cursor.range.upperBound
             return finishBody(slot, cursor)
         }
@@ -179,7 +179,7 @@ extension Engine {
         let id = StreamID(cursor.streamID)
         let tag = streams[slot].tag
         if cursor.endStream {
-            if isAnswered(slot) {
+            if hasResponded(slot) {
                 closeRemote(slot)
                 return nil
             }
@@ -278,7 +278,7 @@ extension Engine {
         guard opening || endStream else { return try streamError(slot, .protocolError) }
         streams[slot].hasReceivedHeaders = true
         let tag = streams[slot].tag
-        let isSilent = isAnswered(slot)
+        let isSilent = hasResponded(slot)
         if endStream {
             guard streams[slot].promisedBodyBytes <= 0 else {
                 return try streamError(slot, .protocolError)
@@ -353,7 +353,7 @@ extension Engine {
         try countStreamReset()
         guard let slot = streams.find(id) else { return nil }
         let tag = streams[slot].tag
-        let isSilent = isAnswered(slot)
+        let isSilent = hasResponded(slot)
         removeStream(slot)
         let code = HTTP2ErrorCode(rawValue: word(frame.payload.lowerBound))
         return isSilent ? nil : .reset(StreamID(id), tag: tag, code, isOurs: false)
@@ -380,7 +380,7 @@ extension Engine {
         }
         hasReceivedSettings = true
         outbound.writeSettingsAcknowledgement()
-        return .settled
+        return .settingsReceived
     }
 
     private mutating func apply(
@@ -442,7 +442,7 @@ extension Engine {
             outbound.writeGoAwayFrame(lastStreamID: lastPeerStreamID, .noError, reason: "")
             return nil
         }
-        return .pingAnswered(data)
+        return .pingAcknowledged(data)
     }
 
     private mutating func handleGoAway(

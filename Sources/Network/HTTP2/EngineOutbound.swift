@@ -57,7 +57,7 @@ extension Engine {
         outbound.writeWithUnsafeMutableBytes(
             minimumWritableBytes: HTTP2Constant.frameHeaderBytes + dataBytes
         ) { bytes in
-            var room = FrameRoom(bytes)
+            var room = FrameWriter(bytes)
             room.write(message: message, streamID: number)
             return room.end
         }
@@ -126,7 +126,7 @@ extension Engine {
         let dataBytes = HTTP2Constant.messagePrefixBytes + message.count
         let total = 3 * HTTP2Constant.frameHeaderBytes + head.count + dataBytes + end.count
         outbound.writeWithUnsafeMutableBytes(minimumWritableBytes: total) { bytes in
-            var room = FrameRoom(bytes)
+            var room = FrameWriter(bytes)
             room.write(
                 FrameHeader(
                     length: head.count, type: FrameType.headers, flags: FrameFlags.endHeaders,
@@ -176,7 +176,9 @@ extension Engine {
     /// Reuses a written buffer if it is small. Clearing it allocates only if its storage is still
     /// shared.
     package mutating func recycleOutbound(_ written: consuming ByteBuffer) {
-        guard outbound.capacity == 0, written.capacity <= Self.keptOutboundBytes else { return }
+        guard outbound.capacity == 0, written.capacity <= Self.maxRetainedOutboundBytes else {
+            return
+        }
         written.clear(minimumCapacity: written.capacity)
         outbound = written
     }

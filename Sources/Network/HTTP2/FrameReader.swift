@@ -12,7 +12,7 @@ package struct FrameReader {
     private var remainingPreface: Int
     /// The size of the last returned frame, which stays readable in `bytes` until the next is
     /// requested.
-    private var handedOutBytes = 0
+    private var currentFrameBytes = 0
     private let maximumFrameBytes = HTTP2Constant.defaultFrameBytes
 
     /// Creates a reader. A server's reader first expects the client's connection preface.
@@ -25,7 +25,7 @@ package struct FrameReader {
 
     /// Appends received bytes. This invalidates the ranges of earlier frames.
     mutating func append(_ received: ByteBuffer) {
-        dropHandedOut()
+        dropCurrentFrame()
         received.withUnsafeReadableBytes { received in
             if start == bytes.count {
                 bytes = Array(received)
@@ -46,12 +46,12 @@ package struct FrameReader {
     mutating func discardAll() {
         bytes = []
         start = 0
-        handedOutBytes = 0
+        currentFrameBytes = 0
     }
 
-    private mutating func dropHandedOut() {
-        start += handedOutBytes
-        handedOutBytes = 0
+    private mutating func dropCurrentFrame() {
+        start += currentFrameBytes
+        currentFrameBytes = 0
     }
 
     /// Reads a big-endian 32-bit integer from the received bytes.
@@ -68,7 +68,7 @@ package struct FrameReader {
 
     /// Returns the next complete frame, or nil if more bytes are needed.
     mutating func next() throws(HTTP2ConnectionError) -> Frame? {
-        dropHandedOut()
+        dropCurrentFrame()
         if remainingPreface > 0 {
             guard try readPreface() else { return nil }
         }
@@ -81,7 +81,7 @@ package struct FrameReader {
         let payloadStart = start + HTTP2Constant.frameHeaderBytes
         let total = HTTP2Constant.frameHeaderBytes + length
         guard heldByteCount >= total else { return nil }
-        handedOutBytes = total
+        currentFrameBytes = total
         return Frame(
             header: FrameHeader(
                 length: length, type: UInt8(truncatingIfNeeded: lengthAndType),

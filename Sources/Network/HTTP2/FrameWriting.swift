@@ -4,9 +4,9 @@ extension ByteBuffer {
     /// Appends a frame's nine-byte header.
     mutating func writeFrameHeader(_ header: FrameHeader) {
         writeWithUnsafeMutableBytes(minimumWritableBytes: HTTP2Constant.frameHeaderBytes) { bytes in
-            var room = FrameRoom(bytes)
-            room.write(header)
-            return room.end
+            var writer = FrameWriter(bytes)
+            writer.write(header)
+            return writer.end
         }
     }
 
@@ -14,8 +14,8 @@ extension ByteBuffer {
     mutating func setFrameHeader(_ header: FrameHeader, at index: Int) {
         let start = index - readerIndex
         withUnsafeMutableReadableBytes { bytes in
-            var room = FrameRoom(UnsafeMutableRawBufferPointer(rebasing: bytes[start...]))
-            room.write(header)
+            var writer = FrameWriter(UnsafeMutableRawBufferPointer(rebasing: bytes[start...]))
+            writer.write(header)
         }
     }
 
@@ -101,11 +101,11 @@ extension ByteBuffer {
 
 /// Writes frames into preallocated memory. A whole response then takes one buffer check, whereas
 /// each integer written to a `ByteBuffer` costs about 300 instructions.
-struct FrameRoom {
-    private let room: UnsafeMutableRawBufferPointer
+struct FrameWriter {
+    private let buffer: UnsafeMutableRawBufferPointer
     private(set) var end = 0
 
-    init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+    init(_ writer: UnsafeMutableRawBufferPointer) { self.buffer = writer }
 
     mutating func write(_ header: FrameHeader) {
         write(UInt32(truncatingIfNeeded: header.length) << 8 | UInt32(header.type))
@@ -115,8 +115,8 @@ struct FrameRoom {
 
     mutating func write(_ value: some FixedWidthInteger) {
         let size = value.bitWidth / 8
-        precondition(room.count - end >= size, "the reserved capacity is too small")
-        room.storeBytes(of: value.bigEndian, toByteOffset: end, as: type(of: value))
+        precondition(buffer.count - end >= size, "the reserved capacity is too small")
+        buffer.storeBytes(of: value.bigEndian, toByteOffset: end, as: type(of: value))
         end += size
     }
 
@@ -132,10 +132,10 @@ struct FrameRoom {
     }
 
     mutating func write(_ bytes: [UInt8]) {
-        precondition(room.count - end >= bytes.count, "the reserved capacity is too small")
+        precondition(buffer.count - end >= bytes.count, "the reserved capacity is too small")
         bytes.withUnsafeBytes { source in
             // The precondition guarantees the bounds, and the two buffers do not overlap.
-            UnsafeMutableRawBufferPointer(rebasing: room[end...]).copyMemory(from: source)
+            UnsafeMutableRawBufferPointer(rebasing: buffer[end...]).copyMemory(from: source)
         }
         end += bytes.count
     }

@@ -20,7 +20,7 @@ public final class GRPCClientConnection: Sendable {
     ) throws -> GRPCClientConnection {
         channel.eventLoop.preconditionInEventLoop()
         let answered = channel.eventLoop.makePromise(of: Void.self)
-        let handler = GRPCClientHandler(configuration: configuration, answered: answered)
+        let handler = GRPCClientHandler(configuration: configuration, ready: answered)
         try channel.pipeline.syncOperations.addHandler(handler)
         return GRPCClientConnection(
             channel: channel, handler: handler, limits: configuration.limits,
@@ -46,7 +46,7 @@ public final class GRPCClientConnection: Sendable {
     ) async throws(GRPCCallError) -> [UInt8] {
         let id = takeID()
         let flag = CancellationFlag()
-        let answer = await withTaskCancellationHandler {
+        let response = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 channel.eventLoop.execute { [handler] in
                     let receiver = UnaryReceiver(continuation)
@@ -63,7 +63,7 @@ public final class GRPCClientConnection: Sendable {
                 handler.value.abandon(id, GRPCStatus(.canceled, "the call was cancelled"))
             }
         }
-        return try answer.get()
+        return try response.get()
     }
 
     /// Opens a streaming call. Its headers are sent immediately, without waiting for a message.

@@ -41,7 +41,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     typealias OutboundOut = ByteBuffer
 
     private let configuration: GRPCClientConfiguration
-    private let answered: EventLoopPromise<Void>
+    private let ready: EventLoopPromise<Void>
     private var core: ClientCore
     private var blocks: RequestBlocks
     private var context: ChannelHandlerContext?
@@ -53,7 +53,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     private var isFlushScheduled = false
     private var isFlushing = false
     private var isDispatching = false
-    private var holdsRead = false
+    private var isReadDeferred = false
     /// Whether new calls are rejected because the server or the owner is closing the connection.
     private var isDraining = false
     private var closedReason: GRPCStatus?
@@ -64,9 +64,9 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     /// - Parameter answered: Completed by the server's first SETTINGS, or failed when the
     ///   connection ends.
-    init(configuration: GRPCClientConfiguration, answered: EventLoopPromise<Void>) {
+    init(configuration: GRPCClientConfiguration, ready: EventLoopPromise<Void>) {
         self.configuration = configuration
-        self.answered = answered
+        self.ready = ready
         core = ClientCore(limits: configuration.limits)
         blocks = RequestBlocks(
             authority: configuration.authority, isSecure: configuration.isSecure,
@@ -120,7 +120,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         if core.engine.isWritable {
             context.read()
         } else {
-            holdsRead = true
+            isReadDeferred = true
         }
     }
 
@@ -129,8 +129,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         core.engine.isWritable = isWritable
         if isWritable {
             flush()
-            if holdsRead {
-                holdsRead = false
+            if isReadDeferred {
+                isReadDeferred = false
                 context.read()
             }
         }
@@ -312,8 +312,8 @@ final class GRPCClientHandler: ChannelDuplexHandler {
             case .finished(let tag, let outcome): finish(tag, outcome)
             case .drained(let stream, let tag):
                 if let call = calls[tag] { reportUnsent(call, stream, sent: 0) }
-            case .settled: answered.succeed()
-            case .pingAnswered: break
+            case .settingsReceived: ready.succeed()
+            case .pingAcknowledged: break
             case .draining:
                 isDraining = true
                 failWaiting()
@@ -329,7 +329,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
     private func end(_ reason: GRPCStatus) {
         guard closedReason == nil else { return }
         closedReason = reason
-        answered.fail(GRPCCallError(reach: .neverSent, status: reason))
+        ready.fail(GRPCCallError(reach: .neverSent, status: reason))
         keepalive?.cancel()
         let open = calls
         calls = [:]
@@ -399,10 +399,10 @@ final class GRPCClientHandler: ChannelDuplexHandler {
         flush()
         let handler = NIOLoopBound(self, eventLoop: eventLoop)
         let timeout = TimeAmount.nanoseconds(configuration.keepaliveTimeoutNanoseconds)
-        keepalive = eventLoop.scheduleTask(in: timeout) { handler.value.checkPingAnswer() }
+        keepalive = eventLoop.scheduleTask(in: timeout) { handler.value.checkPingTimeout() }
     }
 
-    private func checkPingAnswer() {
+    private func checkPingTimeout() {
         guard closedReason == nil else { return }
         guard !hasReceivedSinceCheck else { return scheduleKeepalive() }
         let channel = context?.channel

@@ -132,7 +132,7 @@ extension GRPCClientStream {
                 if try tryReserve(bytes) { return }
                 await withCheckedContinuation { continuation in
                     let resumesNow = state.withLock { state in
-                        let mayGoOn = state.outcome != nil || hasRoom(state)
+                        let mayGoOn = state.outcome != nil || hasCapacity(state)
                         if !mayGoOn { state.senders.append(continuation) }
                         return mayGoOn
                     }
@@ -141,14 +141,14 @@ extension GRPCClientStream {
             }
         }
 
-        private func hasRoom(_ state: borrowing State) -> Bool {
+        private func hasCapacity(_ state: borrowing State) -> Bool {
             state.reservedBytes + state.unsentBytes <= maximumUnsentBytes
         }
 
         private func tryReserve(_ bytes: Int) throws(GRPCCallError) -> Bool {
             let (isReserved, error) = state.withLock { state -> (Bool, GRPCCallError?) in
                 if let outcome = state.outcome { return (false, Self.sendError(outcome)) }
-                guard hasRoom(state) else { return (false, nil) }
+                guard hasCapacity(state) else { return (false, nil) }
                 state.reservedBytes += bytes
                 return (true, nil)
             }
@@ -158,7 +158,7 @@ extension GRPCClientStream {
 
         private static func sendError(_ outcome: ClientCore.Outcome) -> GRPCCallError {
             switch outcome {
-            case .answered(let status, let trailers):
+            case .responded(let status, let trailers):
                 GRPCCallError(reach: .answered, status: status, trailers: trailers)
             case .failed(let error): error
             }
@@ -189,7 +189,7 @@ extension GRPCClientStream {
             }
             switch state.outcome {
             case nil: return nil
-            case .answered(let status, let trailers)?:
+            case .responded(let status, let trailers)?:
                 guard status.code != .ok else { return .end }
                 return .failure(
                     GRPCCallError(reach: .answered, status: status, trailers: trailers))
@@ -233,7 +233,7 @@ extension GRPCClientStream {
 
         private func resumeSenders() {
             let senders = state.withLock { state in
-                guard state.outcome != nil || hasRoom(state) else {
+                guard state.outcome != nil || hasCapacity(state) else {
                     return [CheckedContinuation<Void, Never>]()
                 }
                 defer { state.senders = [] }

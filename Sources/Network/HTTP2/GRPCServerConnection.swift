@@ -85,7 +85,8 @@ public final class GRPCServerConnection {
 
     /// Sends a keepalive PING. Its acknowledgement increments `readCount`.
     public func ping() {
-        core.engine.outbound.writePingFrame(Engine<RequestVerdict>.lifePing, acknowledge: false)
+        core.engine.outbound.writePingFrame(
+            Engine<RequestVerdict>.keepalivePing, acknowledge: false)
         flush()
     }
 

@@ -17,7 +17,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     private let plain: PlainHTTPStreams?
     private var isStarted = false
     private var isDispatching = false
-    private var holdsRead = false
+    private var isReadDeferred = false
     private let rotation: ReadRotation?
     @exclusivity(unchecked) private var messagesInRead: Int = 0
     @exclusivity(unchecked) private var awaitsTurn: Bool = false
@@ -75,7 +75,8 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     private func end() {
         guard connection.isOpen else { return }
         connection.detach()
-        for request in connection.core.unanswered where plain?.contains(request.stream) != true {
+        for request in connection.core.pendingRequests where plain?.contains(request.stream) != true
+        {
             service.streamCancelled(request.stream, tag: request.tag, on: connection)
         }
         plain?.closeAll()
@@ -112,7 +113,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     }
 
     private func resumeReading(_ context: ChannelHandlerContext) {
-        if holdsRead, asksForBytes() { context.read() }
+        if isReadDeferred, asksForBytes() { context.read() }
     }
 
     /// Closes the connection after a socket error.
@@ -163,8 +164,9 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
 
     /// Returns whether to keep reading. If not, the handler later calls `read` on the pipeline.
     package func asksForBytes() -> Bool {
-        holdsRead = !connection.core.engine.isWritable || connection.isReadingPaused || awaitsTurn
-        return !holdsRead
+        isReadDeferred =
+            !connection.core.engine.isWritable || connection.isReadingPaused || awaitsTurn
+        return !isReadDeferred
     }
 
     /// Routes all further output through `write` instead of the pipeline. Call it after the handler
@@ -188,7 +190,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
             case .request(let id, let head, let isEnd):
                 let tag = service.requestStarted(id, head, on: connection)
                 connection.core.setTag(id, tag)
-                if isEnd, connection.core.isUnanswered(id) {
+                if isEnd, connection.core.awaitsResponse(id) {
                     service.requestEnded(id, tag: tag, on: connection)
                 }
             case .message(let id, let tag, let message, let isLast):

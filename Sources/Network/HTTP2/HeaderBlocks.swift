@@ -107,7 +107,7 @@ enum ResponseBlocks {
 
     /// Variants of `head` and `trailersOK` that also insert their fields into the peer's dynamic
     /// table.
-    static let tellingAnswer: (head: [UInt8], end: [UInt8]) = {
+    static let indexingResponse: (head: [UInt8], end: [UInt8]) = {
         var head = HeaderBlockBuilder()
         head.appendIndexed(StaticTable.status200)
         head.appendIndexing(nameIndex: StaticTable.contentType, "application/grpc".utf8)
@@ -119,7 +119,7 @@ enum ResponseBlocks {
     /// Variants that refer to those table entries. They take two bytes and one, and the peer has
     /// nothing to copy or compare: h2load needs 12,200 instructions per range response instead of
     /// 13,090.
-    static let toldAnswer: (head: [UInt8], end: [UInt8]) = {
+    static let indexedResponse: (head: [UInt8], end: [UInt8]) = {
         var head = HeaderBlockBuilder()
         head.appendIndexed(StaticTable.status200)
         head.appendDynamic(1)

@@ -13,18 +13,18 @@ import NIOHPACK
 /// request head is a few index bytes. As long as no block changes the table, equal bytes mean equal
 /// headers, so a comparison replaces decoding and validation.
 package struct HeaderDecoder<Parsed> {
-    private struct Remembered {
+    private struct CacheEntry {
         let block: [UInt8]
         let opening: Bool
         let parsed: Parsed
     }
 
-    private static var rememberedBlocks: Int { 4 }
-    private static var rememberedBlockBytes: Int { 512 }
+    private static var cacheCapacity: Int { 4 }
+    private static var maxCachedBlockBytes: Int { 512 }
 
     private var hpack: HPACKDecoder
-    private var remembered: [Remembered] = []
-    private var nextPlace = 0
+    private var cache: [CacheEntry] = []
+    private var nextSlot = 0
     private let parse: (HPACKHeaders, _ opening: Bool) -> Parsed
 
     /// Creates a decoder. The results of `parse` are cached, so it must depend only on its
@@ -45,12 +45,12 @@ package struct HeaderDecoder<Parsed> {
     package mutating func decode(
         _ received: [UInt8], _ range: Range<Int>, opening: Bool
     ) throws(HTTP2ConnectionError) -> Parsed {
-        for place in remembered.indices
-        where remembered[place].opening == opening
-            && remembered[place].block.count == range.count
-            && Self.equal(received, range, remembered[place].block)
+        for place in cache.indices
+        where cache[place].opening == opening
+            && cache[place].block.count == range.count
+            && Self.equal(received, range, cache[place].block)
         {
-            return remembered[place].parsed
+            return cache[place].parsed
         }
         let bytes = Array(received[range])
         var block = ByteBuffer(bytes: bytes)
@@ -64,10 +64,10 @@ package struct HeaderDecoder<Parsed> {
         }
         let parsed = parse(fields, opening)
         if HeaderBlockScan.changesTable(bytes) {
-            remembered.removeAll(keepingCapacity: true)
-            nextPlace = 0
-        } else if bytes.count <= Self.rememberedBlockBytes {
-            remember(Remembered(block: bytes, opening: opening, parsed: parsed))
+            cache.removeAll(keepingCapacity: true)
+            nextSlot = 0
+        } else if bytes.count <= Self.maxCachedBlockBytes {
+            insert(CacheEntry(block: bytes, opening: opening, parsed: parsed))
         }
         return parsed
     }
@@ -81,12 +81,12 @@ package struct HeaderDecoder<Parsed> {
         }
     }
 
-    private mutating func remember(_ entry: Remembered) {
-        if remembered.count < Self.rememberedBlocks {
-            remembered.append(entry)
+    private mutating func insert(_ entry: CacheEntry) {
+        if cache.count < Self.cacheCapacity {
+            cache.append(entry)
         } else {
-            remembered[nextPlace] = entry
-            nextPlace = (nextPlace + 1) % Self.rememberedBlocks
+            cache[nextSlot] = entry
+            nextSlot = (nextSlot + 1) % Self.cacheCapacity
         }
     }
 }

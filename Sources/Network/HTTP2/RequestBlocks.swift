@@ -8,7 +8,7 @@ package struct RequestBlocks {
     private var plain: [String: [UInt8]] = [:]
     /// The previous call's metadata, encoded. It is usually one token, the same for every call.
     private var last: (metadata: [(name: String, value: String)], block: [UInt8]) = ([], [])
-    private static let rememberedPaths = 128
+    private static let maxCachedPaths = 128
 
     package init(authority: String, isSecure: Bool, userAgent: String) {
         self.authority = authority
@@ -56,7 +56,7 @@ package struct RequestBlocks {
         builder.append(nameIndex: StaticTable.contentType, "application/grpc".utf8)
         builder.append("te", "trailers")
         builder.append(nameIndex: StaticTable.userAgent, userAgent.utf8)
-        if plain.count < Self.rememberedPaths { plain[path] = builder.block }
+        if plain.count < Self.maxCachedPaths { plain[path] = builder.block }
         return builder.block
     }
 }

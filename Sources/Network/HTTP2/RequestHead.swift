@@ -46,7 +46,7 @@ package enum RequestVerdict {
     case accepted(RequestHead, promisedBodyBytes: Int)
     /// A request that is not gRPC or uses an unsupported feature. It gets this error response
     /// immediately.
-    case refused(httpStatus: Int, GRPCStatus, extra: [(name: String, value: String)])
+    case rejected(httpStatus: Int, GRPCStatus, extra: [(name: String, value: String)])
     /// A malformed HTTP/2 request (RFC 9113 section 8.1.1), which is a stream error.
     case malformed
     /// Trailers, which have no meaning in a request.
@@ -62,7 +62,7 @@ package enum RequestVerdict {
             // Oversized trailers are harmless, because they are discarded.
             let text = "grpc: received \(byteCount) bytes of metadata, \(maximumBytes) are allowed"
             return opening
-                ? .refused(httpStatus: 200, GRPCStatus(.resourceExhausted, text), extra: [])
+                ? .rejected(httpStatus: 200, GRPCStatus(.resourceExhausted, text), extra: [])
                 : .trailers
         }
         guard let parts = RequestParts(fields, opening: opening) else { return .malformed }
@@ -83,27 +83,27 @@ package enum RequestVerdict {
         method: String, path: String, parts: RequestParts
     ) -> RequestVerdict {
         guard method == "POST" else {
-            return .refused(
+            return .rejected(
                 httpStatus: 405,
                 GRPCStatus(.internal, "http2: request method \"\(method)\" should be POST"),
                 extra: [("allow", "POST")])
         }
         guard isGRPC(contentType: parts.contentType) else {
-            return .refused(
+            return .rejected(
                 httpStatus: 415,
                 GRPCStatus(.unknown, "invalid gRPC request content-type \"\(parts.contentType)\""),
                 extra: [])
         }
         if let encoding = parts.encoding, encoding != "identity", encoding != "gzip" {
             let text = "grpc: Decompressor is not installed for grpc-encoding \"\(encoding)\""
-            return .refused(
+            return .rejected(
                 httpStatus: 200, GRPCStatus(.unimplemented, text),
                 extra: [("grpc-accept-encoding", "identity,gzip")])
         }
         var timeoutNanoseconds: Int64?
         if let text = parts.timeout {
             guard let value = GRPCTimeout.parse(text) else {
-                return .refused(
+                return .rejected(
                     httpStatus: 200,
                     GRPCStatus(.internal, "malformed grpc-timeout: \"\(text)\""), extra: [])
             }

@@ -24,7 +24,7 @@ package struct ServerCore: ~Copyable {
 
     package var engine: Engine<RequestVerdict>
     /// Whether the peer's dynamic table holds the fields of a successful response.
-    private var hasToldPeer = false
+    private var hasIndexedResponseFields = false
 
     package init(limits: HTTP2Limits, acceptsPlainHTTP: Bool = false) {
         let maximumBytes = limits.maximumHeaderListBytes
@@ -43,8 +43,8 @@ package struct ServerCore: ~Copyable {
     }
 
     /// Returns whether the stream is open and the owner has not finished its response.
-    func isUnanswered(_ id: StreamID) -> Bool {
-        engine.streams.find(id.rawValue).map { !engine.isAnswered($0) } ?? false
+    func awaitsResponse(_ id: StreamID) -> Bool {
+        engine.streams.find(id.rawValue).map { !engine.hasResponded($0) } ?? false
     }
 
     /// Returns the next event for the owner, after handling those that do not concern it.
@@ -64,7 +64,7 @@ package struct ServerCore: ~Copyable {
                 return .cancelled(id, tag: tag)
             case .reset(let id, let tag, _, _): return .cancelled(id, tag: tag)
             case .drained(let id, let tag): return .drained(id, tag: tag)
-            case .goAway, .settled, .pingAnswered: break
+            case .goAway, .settingsReceived, .pingAcknowledged: break
             case .failed(let error): return .failed(error)
             }
         }
@@ -76,7 +76,7 @@ package struct ServerCore: ~Copyable {
         switch verdict {
         case .accepted(let head, let promisedBodyBytes):
             if promisedBodyBytes >= 0 {
-                guard !isEnd || promisedBodyBytes == 0 else { return refuse(id) }
+                guard !isEnd || promisedBodyBytes == 0 else { return resetMalformed(id) }
                 if let slot = engine.streams.find(id.rawValue) {
                     engine.streams[slot].promisedBodyBytes = promisedBodyBytes
                 }
@@ -88,13 +88,13 @@ package struct ServerCore: ~Copyable {
                 engine.streams[slot].assembly.isUnframed = true
             }
             return .request(id, head, isEnd: isEnd)
-        case .refused(let httpStatus, let status, let extra):
+        case .rejected(let httpStatus, let status, let extra):
             engine.sendEnd(
                 id,
                 ResponseBlocks.trailersOnly(status, extra: extra, httpStatus: httpStatus))
             return nil
         case .malformed, .trailers:
-            return refuse(id)
+            return resetMalformed(id)
         }
     }
 
@@ -110,7 +110,7 @@ package struct ServerCore: ~Copyable {
     }
 
     /// Resets a stream with a malformed request, which the owner has not seen.
-    private mutating func refuse(_ id: StreamID) -> Event? {
+    private mutating func resetMalformed(_ id: StreamID) -> Event? {
         engine.resetStream(id, .protocolError)
         do throws(HTTP2ConnectionError) {
             try engine.countStreamReset()
@@ -159,13 +159,13 @@ package struct ServerCore: ~Copyable {
         let words: (head: [UInt8], end: [UInt8]) =
             if engine.hasLostPeerTable {
                 (ResponseBlocks.head, ResponseBlocks.trailersOK)
-            } else if hasToldPeer {
-                ResponseBlocks.toldAnswer
+            } else if hasIndexedResponseFields {
+                ResponseBlocks.indexedResponse
             } else {
-                ResponseBlocks.tellingAnswer
+                ResponseBlocks.indexingResponse
             }
         if engine.sendAtOnce(id, head: words.head, message: message, end: words.end) {
-            hasToldPeer = true
+            hasIndexedResponseFields = true
         } else {
             sendMessage(id) { $0.writeBytes(message) }
             // Use literal trailers, because the peer's table may change while they wait in the
@@ -175,14 +175,14 @@ package struct ServerCore: ~Copyable {
     }
 
     private var head: [UInt8] {
-        hasToldPeer && !engine.hasLostPeerTable
-            ? ResponseBlocks.toldAnswer.head : ResponseBlocks.head
+        hasIndexedResponseFields && !engine.hasLostPeerTable
+            ? ResponseBlocks.indexedResponse.head : ResponseBlocks.head
     }
 
     /// The requests whose response the owner has not finished, with their tags.
-    var unanswered: [(stream: StreamID, tag: UInt64)] {
+    var pendingRequests: [(stream: StreamID, tag: UInt64)] {
         engine.streams.slotIndices
-            .filter { engine.streams[$0].id != 0 && !engine.isAnswered($0) }
+            .filter { engine.streams[$0].id != 0 && !engine.hasResponded($0) }
             .map { (StreamID(engine.streams[$0].id), engine.streams[$0].tag) }
     }
 

@@ -71,7 +71,7 @@ struct Stream {
 /// spreads them well. The factor is random per process, so that a peer cannot choose IDs that
 /// collide.
 package struct StreamTable {
-    private static let keptSlots = 1_024
+    private static let maxRetainedSlots = 1_024
     private static let processFactor = UInt64.random(in: .min ... .max) | 1
 
     package private(set) var count = 0
@@ -168,7 +168,7 @@ package struct StreamTable {
         freeSlots.append(slot)
         count -= 1
         // Release the slots of a connection that was busy and is now idle.
-        if count == 0, slots.count > Self.keptSlots { self = StreamTable() }
+        if count == 0, slots.count > Self.maxRetainedSlots { self = StreamTable() }
     }
 }
 

@@ -19,9 +19,9 @@ struct ChainVerifier: Sendable {
     /// Returns a valid path from the leaf, which is the first of `presented`, to a trust anchor.
     func verify(
         _ presented: [ParsedCertificate], now: Int64
-    ) throws(CertificateObjection) -> [ParsedCertificate] {
+    ) throws(CertificateRejection) -> [ParsedCertificate] {
         guard let leaf = presented.first else { throw .malformed }
-        if let objection = CertificateObjection.dates(of: leaf.facts, now: now) { throw objection }
+        if let rejection = CertificateRejection.dates(of: leaf.facts, now: now) { throw rejection }
         if let time = revocations.revocation(of: leaf.facts) {
             throw .revoked(leaf.facts, at: time, file: revocationSource)
         }
@@ -38,10 +38,10 @@ struct ChainVerifier: Sendable {
     private func search(
         from leaf: ParsedCertificate, through intermediates: ArraySlice<ParsedCertificate>,
         now: Int64
-    ) throws(CertificateObjection) -> [ParsedCertificate] {
+    ) throws(CertificateRejection) -> [ParsedCertificate] {
         var pending = [[leaf]][...]
         var budget = Self.maxCandidates
-        var failure: CertificateObjection?
+        var failure: CertificateRejection?
         var top = leaf
         while let path = pending.popFirst() {
             top = path[path.count - 1]
@@ -72,10 +72,10 @@ struct ChainVerifier: Sendable {
 
     private func validate(
         _ path: [ParsedCertificate], anchor: ParsedCertificate, now: Int64
-    ) throws(CertificateObjection) {
+    ) throws(CertificateRejection) {
         for certificate in path + [anchor] {
-            if let objection = CertificateObjection.dates(of: certificate.facts, now: now) {
-                throw objection
+            if let rejection = CertificateRejection.dates(of: certificate.facts, now: now) {
+                throw rejection
             }
         }
         try ParsedCertificate.validate(path + [anchor], for: purpose, now: now)
@@ -95,7 +95,7 @@ struct ChainVerifier: Sendable {
 
     /// Checks that neither an anchor nor its issuers in the CA file are revoked. Returns whether
     /// they end in a root. A root is revoked by removing it from the file.
-    private func checkLineage(of anchor: ParsedCertificate) throws(CertificateObjection) -> Bool {
+    private func checkLineage(of anchor: ParsedCertificate) throws(CertificateRejection) -> Bool {
         var current = anchor
         // Cross-signed CAs can form a cycle.
         for _ in anchors {
@@ -109,12 +109,12 @@ struct ChainVerifier: Sendable {
         return false
     }
 
-    private func checkRevocation(ofCA certificate: ParsedCertificate) throws(CertificateObjection) {
+    private func checkRevocation(ofCA certificate: ParsedCertificate) throws(CertificateRejection) {
         guard let time = revocations.revocation(ofCA: certificate.facts) else { return }
         throw .revoked(certificate.facts, at: time, file: revocationSource)
     }
 
-    private func checkPurpose(of certificate: ParsedCertificate) throws(CertificateObjection) {
+    private func checkPurpose(of certificate: ParsedCertificate) throws(CertificateRejection) {
         guard certificate.facts.allows(purpose) else {
             throw .wrongPurpose(certificate.facts, needed: purpose)
         }

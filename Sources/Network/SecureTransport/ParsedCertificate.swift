@@ -40,7 +40,7 @@ final class ParsedCertificate: @unchecked Sendable {
     /// Validates a path from a leaf to a trust anchor with BoringSSL.
     static func validate(
         _ path: [ParsedCertificate], for purpose: CertificateFacts.Purpose, now: Int64
-    ) throws(CertificateObjection) {
+    ) throws(CertificateRejection) {
         precondition(path.count >= 2, "a path needs a leaf and an anchor")
         let handles: [OpaquePointer?] = path.map { $0.handle }
         var failed = 0

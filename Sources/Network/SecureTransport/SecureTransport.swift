@@ -53,7 +53,7 @@ package struct TLSOptions: Sendable, Equatable {
 
     package var identity = Identity.none
     /// The file of trusted CAs; nil for the system's CAs.
-    package var authorities: TLSFile?
+    package var caFile: TLSFile?
     /// The certificate revocation list.
     package var revocations: TLSFile?
     /// Whether the peer must present a valid certificate. A client should always require one.
@@ -74,7 +74,7 @@ package struct TLSOptions: Sendable, Equatable {
     package init() {}
 
     var files: [TLSFile] {
-        var files = [authorities, revocations].compactMap(\.self)
+        var files = [caFile, revocations].compactMap(\.self)
         if case .files(let certificate, let key) = identity { files += [certificate, key] }
         return files
     }

@@ -37,12 +37,12 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
     /// A final, possibly asynchronous check of an otherwise valid certificate and its client's
     /// address.
     package typealias Approval = (
-        CertificateFacts, SocketAddress?, _ judged: @escaping (CertificateObjection?) -> Void
+        CertificateFacts, SocketAddress?, _ judged: @escaping (CertificateRejection?) -> Void
     ) -> Void
 
     /// The first bytes of a handshake: the record type and the major version.
     private static let recordStart: [UInt8] = [0x16, 0x03]
-    private static let plainRefusal = """
+    private static let plaintextRejection = """
         HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\n\r\n\
         this address accepts only TLS; use https://\n
         """
@@ -51,7 +51,7 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
     private let admitsPlain: Bool
     private let handshakeLimit: TimeAmount
     private let approval: Approval?
-    private let tell: (Event) -> Void
+    private let report: (Event) -> Void
     private var received = ByteBuffer()
     private var isDecided = false
 
@@ -59,13 +59,13 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
     package init(
         _ source: TLSSource, admitsPlain: Bool, handshakeLimit: TimeAmount,
         approval: Approval? = nil,
-        tell: @escaping (Event) -> Void
+        report: @escaping (Event) -> Void
     ) {
         self.source = source
         self.admitsPlain = admitsPlain
         self.handshakeLimit = handshakeLimit
         self.approval = approval
-        self.tell = tell
+        self.report = report
     }
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -77,16 +77,16 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
         // no connection begins with one.
         let start = received.readableBytesView.prefix(3)
         if !start.starts(with: Self.recordStart.prefix(start.count)) {
-            speakPlain(context)
+            startPlaintext(context)
         } else if start.count == 3 {
-            if (1...4).contains(start.last!) { speakTLS(context) } else { speakPlain(context) }
+            if (1...4).contains(start.last!) { startTLS(context) } else { startPlaintext(context) }
         }
     }
 
-    private func speakTLS(_ context: ChannelHandlerContext) {
+    private func startTLS(_ context: ChannelHandlerContext) {
         isDecided = true
         let material = source.current
-        let tell = tell
+        let tell = report
         tell(.began)
         let handshake = TLSHandshake(
             material, isServer: true, host: nil, limit: handshakeLimit, approval: approval
@@ -105,25 +105,25 @@ package final class TLSServerGate: ChannelInboundHandler, RemovableChannelHandle
             context.close(promise: nil)
             return
         }
-        leave(context)
+        removeFromPipeline(context)
     }
 
-    private func speakPlain(_ context: ChannelHandlerContext) {
+    private func startPlaintext(_ context: ChannelHandlerContext) {
         isDecided = true
-        guard !admitsPlain else { return leave(context) }
-        tell(.failed(TLSFailure("the client uses plaintext, but TLS is required")))
+        guard !admitsPlain else { return removeFromPipeline(context) }
+        report(.failed(TLSFailure("the client uses plaintext, but TLS is required")))
         // Explain the rejection to an HTTP/1.1 client, which can read a plaintext response.
         let isHTTP = received.readableBytesView.prefix(4).allSatisfy {
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) || $0 == UInt8(ascii: " ")
         }
         if isHTTP, !received.readableBytesView.starts(with: "PRI".utf8) {
-            let answer = ByteBuffer(string: Self.plainRefusal)
-            context.writeAndFlush(wrapOutboundOut(answer), promise: nil)
+            let response = ByteBuffer(string: Self.plaintextRejection)
+            context.writeAndFlush(wrapOutboundOut(response), promise: nil)
         }
         context.close(promise: nil)
     }
 
-    private func leave(_ context: ChannelHandlerContext) {
+    private func removeFromPipeline(_ context: ChannelHandlerContext) {
         context.fireChannelRead(wrapInboundOut(received))
         received = ByteBuffer()
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)

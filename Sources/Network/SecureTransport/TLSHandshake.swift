@@ -24,7 +24,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
     private var tls: NIOSSLHandler?
     private var context: ChannelHandlerContext?
     /// The result of chain verification; nil before it and for a resumed session.
-    private var verification: Result<CertificateFacts, CertificateObjection>?
+    private var verification: Result<CertificateFacts, CertificateRejection>?
     private let material: TLSMaterial
     private let isServer: Bool
     private let host: String?
@@ -80,12 +80,12 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
     private func verify(_ chain: [NIOSSLCertificate]) -> Bool {
         guard material.options.verifiesPeer else { return true }
         let now = TLSMaterial.now
-        do throws(CertificateObjection) {
+        do throws(CertificateRejection) {
             let leaf = try material.verify(chain, now: now)
             if let host, !leaf.identifiesServer(host, at: context?.remoteAddress?.ipAddress) {
-                throw .otherName(leaf, host: host)
+                throw .nameMismatch(leaf, host: host)
             }
-            if let objection = material.objection(to: leaf, now: now) { throw objection }
+            if let rejection = material.rejection(of: leaf, now: now) { throw rejection }
             verification = .success(leaf)
             return true
         } catch {
@@ -113,25 +113,25 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case TLSUserEvent.handshakeCompleted = event, state == .undecided { decide(context) }
         context.fireUserInboundEventTriggered(event)
-        if state == .secure, isServer { leave(context) }
+        if state == .secure, isServer { removeFromPipeline(context) }
     }
 
     private func decide(_ context: ChannelHandlerContext) {
         guard material.options.verifiesPeer else { return accept(nil) }
         guard let facts = peerFacts else {
-            return fail("\(CertificateObjection.malformed)", context)
+            return fail("\(CertificateRejection.malformed)", context)
         }
-        if let objection = material.objection(to: facts, now: TLSMaterial.now) {
-            return fail("\(objection)", context)
+        if let rejection = material.rejection(of: facts, now: TLSMaterial.now) {
+            return fail("\(rejection)", context)
         }
         guard let approval else { return accept(facts) }
         state = .awaitsApproval
         let guarded = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        approval(facts, context.remoteAddress) { objection in
+        approval(facts, context.remoteAddress) { rejection in
             let (handshake, context) = guarded.value
             // The peer may have disconnected, or the handshake may have timed out.
             guard handshake.state == .awaitsApproval else { return }
-            if let objection { return handshake.fail("\(objection)", context) }
+            if let rejection { return handshake.fail("\(rejection)", context) }
             handshake.accept(facts)
             let waiting = handshake.waiting
             handshake.waiting = ByteBuffer()
@@ -139,7 +139,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
                 context.fireChannelRead(handshake.wrapInboundOut(waiting))
                 context.fireChannelReadComplete()
             }
-            handshake.leave(context)
+            handshake.removeFromPipeline(context)
         }
     }
 
@@ -155,7 +155,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         return tls?.peerCertificate.flatMap { try? CertificateFacts($0.toDERBytes()) }
     }
 
-    private func leave(_ context: ChannelHandlerContext) {
+    private func removeFromPipeline(_ context: ChannelHandlerContext) {
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
@@ -163,7 +163,7 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         switch state {
         case .secure:
             context.fireChannelRead(data)
-            leave(context)
+            removeFromPipeline(context)
         case .awaitsApproval:
             var bytes = unwrapInboundIn(data)
             waiting.writeBuffer(&bytes)
@@ -179,12 +179,12 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
         if state == .secure, case NIOSSLError.uncleanShutdown = error { return }
         guard state != .failed else { return }
         var text = TLSFailure.text(of: error)
-        if case .failure(let objection) = verification {
-            text = "\(objection)"
+        if case .failure(let rejection) = verification {
+            text = "\(rejection)"
         } else if TLSFailure.isUnexplainedRejection(error), let own = material.certificate {
             text =
                 "the other side does not trust this side's certificate"
-                + (material.ownObjection.map { ": \($0)" }
+                + (material.ownCertificateProblem.map { ": \($0)" }
                     ?? " \(own.title), issued by \"\(own.issuer.text)\"; its log has the reason")
         }
         fail(text, context)

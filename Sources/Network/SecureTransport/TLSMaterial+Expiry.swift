@@ -13,7 +13,7 @@ extension TLSMaterial {
     /// expired one is reported only if it issued a certificate in this side's chain or no other is
     /// left.
     package var firstExpiringCA: CertificateFacts? {
-        let all = Self.withoutSuperseded(authorities).sorted { $0.notAfter < $1.notAfter }
+        let all = Self.withoutSuperseded(caCertificates).sorted { $0.notAfter < $1.notAfter }
         let now = Self.now
         return all.first { ca in ca.notAfter >= now || chain.contains { $0.issuer == ca.subject } }
             ?? all.last

@@ -16,7 +16,7 @@ package struct TLSMaterial: Sendable {
     /// The certificates that this side presents, leaf first.
     package let chain: [CertificateFacts]
     /// The certificates in the CA file.
-    package let authorities: [CertificateFacts]
+    package let caCertificates: [CertificateFacts]
     private let contents: Contents
     private let verifier: ChainVerifier
     private var sessions = SessionValidity()
@@ -60,7 +60,7 @@ package struct TLSMaterial: Sendable {
         var errors: [TLSFileError] = []
         var next = contents
         do throws(TLSFileError) {
-            try options.authorities?.checkReloadable()
+            try options.caFile?.checkReloadable()
             next.trusted = try Self.trusted(options)
         } catch {
             errors.append(error)
@@ -88,13 +88,13 @@ package struct TLSMaterial: Sendable {
         self.contents = contents
         let (identity, trusted) = (contents.identity, contents.trusted)
         chain = identity?.facts ?? []
-        authorities = trusted.map(\.parsed.facts)
+        caCertificates = trusted.map(\.parsed.facts)
         verifier = ChainVerifier(
-            anchors: options.authorities == nil && options.verifiesPeer
+            anchors: options.caFile == nil && options.verifiesPeer
                 ? SystemTrust.anchors() : trusted.map(\.parsed),
             revocations: contents.revocations,
             purpose: isServer ? .clientAuth : .serverAuth,
-            anchorSource: options.authorities?.title ?? "the system's CA list",
+            anchorSource: options.caFile?.title ?? "the system's CA list",
             revocationSource: options.revocations?.path ?? "")
 
         var configuration = TLSConfiguration.makeClientConfiguration()
@@ -138,7 +138,7 @@ package struct TLSMaterial: Sendable {
     private static func trusted(
         _ options: TLSOptions
     ) throws(TLSFileError) -> [(certificate: NIOSSLCertificate, parsed: ParsedCertificate)] {
-        guard let file = options.authorities else { return [] }
+        guard let file = options.caFile else { return [] }
         return try certificates(try file.read(), of: file)
     }
 
@@ -187,7 +187,7 @@ package struct TLSMaterial: Sendable {
     /// Verifies the peer's chain during a full handshake, and returns its leaf.
     func verify(
         _ presented: [NIOSSLCertificate], now: Int64
-    ) throws(CertificateObjection) -> CertificateFacts {
+    ) throws(CertificateRejection) -> CertificateFacts {
         let parsed = presented.compactMap { ParsedCertificate($0) }
         guard parsed.count == presented.count else { throw .malformed }
         let path = try verifier.verify(parsed, now: now)
@@ -207,9 +207,9 @@ package struct TLSMaterial: Sendable {
 
     /// Checks the dates and the allowlists for a peer certificate that TLS has accepted. Returns
     /// the reason to reject it, if any.
-    func objection(to facts: CertificateFacts, now: Int64) -> CertificateObjection? {
+    func rejection(of facts: CertificateFacts, now: Int64) -> CertificateRejection? {
         // Check the dates here too, because a resumed session skips chain verification.
-        if let objection = CertificateObjection.dates(of: facts, now: now) { return objection }
+        if let rejection = CertificateRejection.dates(of: facts, now: now) { return rejection }
         let names = options.allowedCommonNames
         if !names.isEmpty, !names.contains(where: { $0 == facts.subject.commonName }) {
             return .nameNotAllowed(facts, setting: options.allowedSetting, allowed: names)
@@ -223,8 +223,8 @@ package struct TLSMaterial: Sendable {
 
     /// The reason why peers will reject this side's certificate: it has expired or is not yet
     /// valid.
-    package var ownObjection: CertificateObjection? {
-        certificate.flatMap { CertificateObjection.dates(of: $0, now: Self.now) }
+    package var ownCertificateProblem: CertificateRejection? {
+        certificate.flatMap { CertificateRejection.dates(of: $0, now: Self.now) }
     }
 
     /// The current time in seconds since 1970.

@@ -37,7 +37,7 @@ package final class TLSSource {
     package var current: TLSMaterial {
         material.discardExpiredSessions(now: TLSMaterial.now)
         let newStamps = options.files.map { FileStamp($0.path) }
-        guard newStamps != stamps || isOwnEnding else { return material }
+        guard newStamps != stamps || isSelfSignedExpiring else { return material }
         stamps = newStamps
         let (next, errors) = material.reloaded(isServer: isServer)
         material = next
@@ -46,7 +46,7 @@ package final class TLSSource {
         return material
     }
 
-    private var isOwnEnding: Bool {
+    private var isSelfSignedExpiring: Bool {
         guard case .selfSigned = options.identity, let end = material.certificate?.notAfter else {
             return false
         }

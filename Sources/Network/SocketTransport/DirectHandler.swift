@@ -12,5 +12,5 @@ package protocol DirectHandler: AnyObject {
     func readEnded()
     /// Returns whether the channel should keep reading. If not, the handler later requests a read
     /// through the pipeline.
-    func asksForBytes() -> Bool
+    func shouldRead() -> Bool
 }

@@ -18,7 +18,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     }
 
     /// The maximum reads per turn, so that other sockets are served too.
-    private static let readsATurn = 4
+    private static let maxReadsPerTurn = 4
 
     private let loop: SocketLoop
     /// The socket's descriptor; -1 once it is closed.
@@ -85,7 +85,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         pipeline.syncOperations.fireChannelRegistered()
         guard isOpen else { return }
         pipeline.syncOperations.fireChannelActive()
-        askForBytes()
+        requestRead()
         updateInterest()
     }
 
@@ -124,7 +124,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     /// Reads from the socket, and repeats while each read fills the buffer, as for a large peer
     /// message.
     private func readSome() {
-        for _ in 0..<Self.readsATurn where isReading {
+        for _ in 0..<Self.maxReadsPerTurn where isReading {
             guard readOnce() == SocketLoop.readBytes else { return }
         }
     }
@@ -161,12 +161,12 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
             directHandler.received(bytes)
             guard isOpen else { return 0 }
             directHandler.readEnded()
-            if isOpen, isAutoRead { isReading = directHandler.asksForBytes() }
+            if isOpen, isAutoRead { isReading = directHandler.shouldRead() }
         } else {
             pipeline.syncOperations.fireChannelRead(NIOAny(bytes))
             guard isOpen else { return 0 }
             pipeline.syncOperations.fireChannelReadComplete()
-            askForBytes()
+            requestRead()
         }
         return count
     }
@@ -187,7 +187,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
     }
 
     /// Requests a read through the pipeline, where a handler may defer it.
-    private func askForBytes() {
+    private func requestRead() {
         if isOpen, isAutoRead { pipeline.syncOperations.read() }
     }
 
@@ -381,7 +381,7 @@ package final class SocketChannel: Channel, ChannelCore, EventSource, @unchecked
         case (is ChannelOptions.Types.AutoReadOption, let value as Bool):
             let isNew = value && !isAutoRead
             isAutoRead = value
-            if isNew { askForBytes() }
+            if isNew { requestRead() }
             if !value { isReading = false }
             updateInterest()
         case (

@@ -30,12 +30,12 @@ package struct ConnectError: Error, CustomStringConvertible {
 ///
 /// `@unchecked Sendable`: used on its loop only. The resolver thread hops back to the loop.
 package final class SocketConnector: @unchecked Sendable {
-    private static let timeBeforeNext = TimeAmount.milliseconds(250)
+    private static let attemptDelay = TimeAmount.milliseconds(250)
 
     private let loop: SocketLoop
     let promise: EventLoopPromise<SocketChannel>
     private let timeout: TimeAmount
-    private let patience: TimeAmount
+    private let ackTimeout: TimeAmount
     private let addHandlers: (SocketChannel) throws -> Void
     private var addresses: ArraySlice<SocketAddress> = []
     private var failures: [(address: SocketAddress, error: any Error)] = []
@@ -52,12 +52,12 @@ package final class SocketConnector: @unchecked Sendable {
     ///   - addHandlers: Initializes the channel before it becomes active.
     /// - Returns: A future for the channel, which fails with a `ConnectError`.
     package static func connect(
-        host: String, port: Int, timeout: TimeAmount, patience: TimeAmount, loop: SocketLoop,
+        host: String, port: Int, timeout: TimeAmount, ackTimeout: TimeAmount, loop: SocketLoop,
         addHandlers: @escaping (SocketChannel) throws -> Void
     ) -> EventLoopFuture<SocketChannel> {
         loop.preconditionInEventLoop()
         let connector = SocketConnector(
-            timeout: timeout, patience: patience, loop: loop, addHandlers: addHandlers)
+            timeout: timeout, ackTimeout: ackTimeout, loop: loop, addHandlers: addHandlers)
         if let address = try? SocketAddress(ipAddress: host, port: port) {
             connector.attempt([address])
         } else {
@@ -72,12 +72,12 @@ package final class SocketConnector: @unchecked Sendable {
 
     /// Creates an idle connector. Call `attempt` next.
     init(
-        timeout: TimeAmount, patience: TimeAmount, loop: SocketLoop,
+        timeout: TimeAmount, ackTimeout: TimeAmount, loop: SocketLoop,
         addHandlers: @escaping (SocketChannel) throws -> Void
     ) {
         self.loop = loop
         self.timeout = timeout
-        self.patience = patience
+        self.ackTimeout = ackTimeout
         self.addHandlers = addHandlers
         promise = loop.makePromise()
     }
@@ -105,7 +105,7 @@ package final class SocketConnector: @unchecked Sendable {
                 continue
             }
             guard !addresses.isEmpty else { return }
-            nextAttempt = loop.scheduleTask(in: Self.timeBeforeNext) { self.startNextAttempt() }
+            nextAttempt = loop.scheduleTask(in: Self.attemptDelay) { self.startNextAttempt() }
             return
         }
         if attempts.isEmpty { promise.fail(ConnectError(failures: failures)) }
@@ -116,7 +116,7 @@ package final class SocketConnector: @unchecked Sendable {
         let attempt = Attempt(address, descriptor: descriptor, connector: self)
         setSocketOption(
             descriptor, level: Int32(IPPROTO_TCP), TCP_USER_TIMEOUT,
-            to: Int32(clamping: patience.nanoseconds / 1_000_000))
+            to: Int32(clamping: ackTimeout.nanoseconds / 1_000_000))
         do {
             guard
                 address.withSockAddr({ Glibc.connect(descriptor, $0, socklen_t($1)) }) == 0

@@ -8,7 +8,7 @@ import NIOCore
 package final class SocketListener: EventSource, @unchecked Sendable {
     /// The maximum connections accepted per turn, so that existing connections are served in
     /// between.
-    private static let acceptsATurn = 16
+    private static let maxAcceptsPerTurn = 16
     /// How long accepting pauses when descriptors or memory run out.
     private static let pause = TimeAmount.seconds(1)
 
@@ -17,7 +17,7 @@ package final class SocketListener: EventSource, @unchecked Sendable {
     private var isListening = false
     private let addHandlers: (SocketChannel) throws -> Void
     private let paused: (IOError) -> Void
-    private let turnsAway: (Int32) -> Bool
+    private let rejects: (Int32) -> Bool
 
     /// Listens on an address. Call it on the loop.
     ///
@@ -33,13 +33,13 @@ package final class SocketListener: EventSource, @unchecked Sendable {
     package init(
         address: SocketAddress, backlog: Int32?, loop: SocketLoop,
         addHandlers: @escaping (SocketChannel) throws -> Void,
-        turnsAway: @escaping (Int32) -> Bool = { _ in false },
+        rejects: @escaping (Int32) -> Bool = { _ in false },
         paused: @escaping (IOError) -> Void = { _ in }
     ) throws {
         loop.preconditionInEventLoop()
         self.loop = loop
         self.addHandlers = addHandlers
-        self.turnsAway = turnsAway
+        self.rejects = rejects
         self.paused = paused
         descriptor = try makeSocket(for: address)
         do {
@@ -75,10 +75,10 @@ package final class SocketListener: EventSource, @unchecked Sendable {
     func loopEnds() { close() }
 
     func ready(_ events: UInt32) {
-        for _ in 0..<Self.acceptsATurn where descriptor >= 0 {
+        for _ in 0..<Self.maxAcceptsPerTurn where descriptor >= 0 {
             let accepted = accept(descriptor, nil, nil)
             guard accepted >= 0 else { return acceptFailed(errno) }
-            guard !turnsAway(accepted) else {
+            guard !rejects(accepted) else {
                 Glibc.close(accepted)
                 continue
             }

@@ -15,10 +15,10 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     private typealias Task = @Sendable () -> Void
 
     /// The tasks submitted by other threads.
-    private struct HandOver {
+    private struct Inbox {
         var tasks: [Task] = []
         /// Whether the wake-up event was signalled since the loop last took the tasks.
-        var isRung = false
+        var isSignalled = false
         var isEnded = false
     }
 
@@ -31,22 +31,22 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     }
 
     /// The maximum number of events returned by one poll.
-    private static let eventsATurn = 256
+    private static let maxEventsPerPoll = 256
     /// The maximum polls per turn. Polling again while there is input lets new requests join the
     /// turn's batch. Compared with one poll, put throughput rose by 6 % with 8 connections × 16
     /// streams, and by 3 % with 64 × 1.
-    private static let looksATurn = 4
+    private static let maxPollsPerTurn = 4
     /// Polling stops for the turn after this many bytes, so that timers and the received requests
     /// get processed.
-    private static let bytesATurn = 1 << 20
+    private static let maxBytesPerTurn = 1 << 20
     /// Tasks may queue further tasks. After this many rounds, the descriptors are polled again.
-    private static let taskRoundsATurn = 8
+    private static let maxTaskRoundsPerTurn = 8
     /// The size of one socket read.
     static let readBytes = 64 << 10
 
     private let poll: Int32
-    private let bell: Int32
-    private let handOver = Mutex(HandOver())
+    private let wakeUpDescriptor: Int32
+    private let inbox = Mutex(Inbox())
     @exclusivity(unchecked) private var thread = pthread_self()
     @exclusivity(unchecked) private var registrations: [Registration?] = []
     private var generation: UInt32 = 0
@@ -66,15 +66,17 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     ///
     /// - Parameter idlePolling: How long the thread may busy-poll before it sleeps, while work is
     ///   frequent.
-    package init(idlePolling: TimeAmount = IdlePolling.usualLimit) {
+    package init(idlePolling: TimeAmount = IdlePolling.defaultLimit) {
         self.idlePolling = IdlePolling(limit: idlePolling)
         poll = epoll_create1(Int32(EPOLL_CLOEXEC))
-        bell = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
+        wakeUpDescriptor = eventfd(0, Int32(EFD_CLOEXEC | EFD_NONBLOCK))
         precondition(
-            poll >= 0 && bell >= 0, "cannot create the event loop's descriptors: errno \(errno)")
+            poll >= 0 && wakeUpDescriptor >= 0,
+            "cannot create the event loop's descriptors: errno \(errno)")
         // This fails only when memory is exhausted, and nothing can run without a loop.
         try! add(
-            Bell(descriptor: bell) { [unowned self] in takeHandOver() }, bell, EPOLLIN.rawValue)
+            WakeUpEvent(descriptor: wakeUpDescriptor) { [unowned self] in drainInbox() },
+            wakeUpDescriptor, EPOLLIN.rawValue)
         let started = DispatchSemaphore(value: 0)
         let body = ThreadBody { [self] in
             thread = pthread_self()
@@ -93,7 +95,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 
     deinit {
         Glibc.close(poll)
-        Glibc.close(bell)
+        Glibc.close(wakeUpDescriptor)
     }
 
     // MARK: Descriptors
@@ -134,7 +136,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     // MARK: Loop thread
 
     private func run() {
-        let ready = UnsafeMutablePointer<epoll_event>.allocate(capacity: Self.eventsATurn)
+        let ready = UnsafeMutablePointer<epoll_event>.allocate(capacity: Self.maxEventsPerPoll)
         defer { ready.deallocate() }
         while !isStopping {
             wait(into: ready)
@@ -147,11 +149,13 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     /// Waits until a descriptor, timer or task is ready, and dispatches the descriptors' events.
     private func wait(into ready: UnsafeMutablePointer<epoll_event>) {
         readInTurn = 0
-        var count = tasks.isEmpty ? awaitEvents(into: ready) : look(into: ready, patience: 0)
-        for looks in 1... {
+        var count = tasks.isEmpty ? awaitEvents(into: ready) : pollEvents(into: ready, timeout: 0)
+        for polls in 1... {
             for event in UnsafeBufferPointer(start: ready, count: count) { dispatch(event) }
-            guard count > 0, looks < Self.looksATurn, readInTurn < Self.bytesATurn else { return }
-            count = look(into: ready, patience: 0)
+            guard count > 0, polls < Self.maxPollsPerTurn, readInTurn < Self.maxBytesPerTurn else {
+                return
+            }
+            count = pollEvents(into: ready, timeout: 0)
         }
     }
 
@@ -160,24 +164,24 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     private func awaitEvents(into ready: UnsafeMutablePointer<epoll_event>) -> Int {
         let start = NIODeadline.now()
         defer { idlePolling.waited(.now() - start) }
-        let bedtime = min(start + idlePolling.time, timers.first ?? .distantFuture)
+        let pollingEnd = min(start + idlePolling.time, timers.first ?? .distantFuture)
         var now = start
-        while now < bedtime {
-            let count = look(into: ready, patience: 0)
+        while now < pollingEnd {
+            let count = pollEvents(into: ready, timeout: 0)
             guard count == 0 else { return count }
             sched_yield()
             let before = now
             now = .now()
-            idlePolling.gaveWay(for: now - before)
+            idlePolling.yielded(for: now - before)
         }
-        return look(into: ready, patience: patience)
+        return pollEvents(into: ready, timeout: sleepMilliseconds)
     }
 
     /// Calls `epoll_wait` and returns the number of ready descriptors.
     ///
     /// - Parameter patience: The timeout in milliseconds; -1 waits indefinitely.
-    private func look(into ready: UnsafeMutablePointer<epoll_event>, patience: Int32) -> Int {
-        let count = epoll_wait(poll, ready, Int32(Self.eventsATurn), patience)
+    private func pollEvents(into ready: UnsafeMutablePointer<epoll_event>, timeout: Int32) -> Int {
+        let count = epoll_wait(poll, ready, Int32(Self.maxEventsPerPoll), timeout)
         precondition(count >= 0 || errno == EINTR, "epoll_wait: errno \(errno)")
         return max(0, Int(count))
     }
@@ -192,7 +196,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 
     /// The time until the next timer in milliseconds, rounded up so that the timer is due on
     /// waking.
-    private var patience: Int32 {
+    private var sleepMilliseconds: Int32 {
         guard let deadline = timers.first else { return -1 }
         let nanoseconds = (deadline - .now()).nanoseconds
         guard nanoseconds > 0 else { return 0 }
@@ -206,18 +210,18 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     }
 
     private func runTasks() {
-        for _ in 0..<Self.taskRoundsATurn where !tasks.isEmpty {
+        for _ in 0..<Self.maxTaskRoundsPerTurn where !tasks.isEmpty {
             swap(&tasks, &running)
             for task in running { task() }
             running.removeAll(keepingCapacity: true)
         }
     }
 
-    private func takeHandOver() {
+    private func drainInbox() {
         var taken: [Task] = []
-        handOver.withLock {
+        inbox.withLock {
             swap(&taken, &$0.tasks)
-            $0.isRung = false
+            $0.isSignalled = false
         }
         tasks.append(contentsOf: taken)
     }
@@ -225,12 +229,12 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     /// Closes the remaining sources, runs the tasks that this queues, and calls the shutdown
     /// callbacks.
     private func end() {
-        handOver.withLock { $0.isEnded = true }
-        takeHandOver()
+        inbox.withLock { $0.isEnded = true }
+        drainInbox()
         repeat {
             for registration in registrations { registration?.source.loopEnds() }
             runTasks()
-        } while registrations.contains { $0 != nil && !($0!.source is Bell) }
+        } while registrations.contains { $0 != nil && !($0!.source is WakeUpEvent) }
         tasks.removeAll()
         timers.removeAll()
         // Clear the thread ID, which another thread may soon reuse.
@@ -247,13 +251,13 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
             tasks.append(task)
             return
         }
-        let mustRing = handOver.withLock { handOver in
+        let mustSignal = inbox.withLock { handOver in
             guard !handOver.isEnded else { return false }
             handOver.tasks.append(task)
-            defer { handOver.isRung = true }
-            return !handOver.isRung
+            defer { handOver.isSignalled = true }
+            return !handOver.isSignalled
         }
-        if mustRing { eventfd_write(bell, 1) }
+        if mustSignal { eventfd_write(wakeUpDescriptor, 1) }
     }
 
     @discardableResult
@@ -288,7 +292,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
     package func shutdownGracefully(
         queue: DispatchQueue, _ callback: @escaping @Sendable ((any Error)?) -> Void
     ) {
-        let hasEnded = handOver.withLock { $0.isEnded }
+        let hasEnded = inbox.withLock { $0.isEnded }
         guard !hasEnded else { return queue.async { callback(nil) } }
         onLoop {
             $0.whenStopped.append((queue, callback))
@@ -306,19 +310,19 @@ protocol EventSource: AnyObject {
 }
 
 /// The eventfd that wakes the loop when another thread submits a task.
-private final class Bell: EventSource {
+private final class WakeUpEvent: EventSource {
     private let descriptor: Int32
-    private let rung: () -> Void
+    private let signalled: () -> Void
 
-    init(descriptor: Int32, rung: @escaping () -> Void) {
+    init(descriptor: Int32, signalled: @escaping () -> Void) {
         self.descriptor = descriptor
-        self.rung = rung
+        self.signalled = signalled
     }
 
     func ready(_ events: UInt32) {
         var count: eventfd_t = 0
         eventfd_read(descriptor, &count)
-        rung()
+        signalled()
     }
 
     func loopEnds() {}

@@ -14,7 +14,7 @@ public struct Fuzzer {
     private var pool: [[UInt8]]
     private let startCount: Int
     private var features: Set<UInt64> = []
-    private var nextKept = 0
+    private var nextRetained = 0
 
     /// The limit on inputs kept for their new behaviour. Newer inputs replace older ones.
     static let maximumKept = 2_048
@@ -48,7 +48,7 @@ public struct Fuzzer {
     }
 
     /// Runs a case, and keeps its input if it produces new behaviour.
-    public mutating func run(_ input: [UInt8]) throws(PropertyBreach) {
+    public mutating func run(_ input: [UInt8]) throws(PropertyViolation) {
         let behaviour = try target.run(input)
         if behaviour.isAccepted { acceptedCount += 1 }
         guard !behaviour.trace.features.isSubset(of: features) else { return }
@@ -57,8 +57,8 @@ public struct Fuzzer {
         if kept.count < Self.maximumKept {
             pool.append(input)
         } else {
-            pool[startCount + nextKept] = input
-            nextKept = (nextKept + 1) % Self.maximumKept
+            pool[startCount + nextRetained] = input
+            nextRetained = (nextRetained + 1) % Self.maximumKept
         }
     }
 
@@ -72,7 +72,7 @@ public struct Fuzzer {
             let number = caseCount
             let input = nextCase()
             before(number, input)
-            do throws(PropertyBreach) {
+            do throws(PropertyViolation) {
                 try run(input)
             } catch {
                 throw FuzzFailure(
@@ -93,7 +93,7 @@ public struct FuzzFailure: Error, CustomStringConvertible {
     /// The input of the case.
     public let input: [UInt8]
     /// The violated property.
-    public let breach: PropertyBreach
+    public let breach: PropertyViolation
 
     /// The failure, with everything needed to reproduce it.
     public var description: String {

@@ -31,7 +31,7 @@ public protocol FuzzTarget: Sendable {
     /// Runs the code under test on an input and checks the target's properties.
     ///
     /// - Throws: The violated property.
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour
 }
 
 extension FuzzTarget {
@@ -45,7 +45,7 @@ extension FuzzTarget {
 }
 
 /// A violation of a property that must hold for every input.
-public struct PropertyBreach: Error, Equatable, CustomStringConvertible {
+public struct PropertyViolation: Error, Equatable, CustomStringConvertible {
     /// The violated property.
     public let property: String
     /// The observed behaviour.
@@ -64,8 +64,8 @@ public struct PropertyBreach: Error, Equatable, CustomStringConvertible {
 /// Throws a violation of `property` unless the condition holds.
 public func require(
     _ condition: Bool, _ property: @autoclosure () -> String, _ seen: @autoclosure () -> String = ""
-) throws(PropertyBreach) {
-    guard condition else { throw PropertyBreach(property(), seen: seen()) }
+) throws(PropertyViolation) {
+    guard condition else { throw PropertyViolation(property(), seen: seen()) }
 }
 
 /// The observable behaviour of a case, used to distinguish it from other cases.

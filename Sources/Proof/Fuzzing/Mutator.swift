@@ -49,12 +49,12 @@ public struct Mutator {
     /// Applies one to five mutations that ignore the input's structure.
     public mutating func damage(_ input: [UInt8]) -> [UInt8] {
         var bytes = input
-        for _ in 0...below(5) { strike(&bytes) }
+        for _ in 0...below(5) { mutateOnce(&bytes) }
         if bytes.count > Self.maximumBytes { bytes.removeLast(bytes.count - Self.maximumBytes) }
         return bytes
     }
 
-    private mutating func strike(_ bytes: inout [UInt8]) {
+    private mutating func mutateOnce(_ bytes: inout [UInt8]) {
         guard !bytes.isEmpty else {
             bytes = once(in: 2) ? other() : self.bytes(below(16))
             return

@@ -1,6 +1,6 @@
 // Simulation: a cluster of production members under faults derived from one seed.
 //
-// `World` runs `Replica`, including its log, store and codecs, on one thread and in virtual time.
+// `SimulationRun` runs `Replica`, including its log, store and codecs, on one thread and in virtual time.
 // Only disks, links, clocks and clients are simulated. The same seed gives the same history, byte
 // for byte, on any machine.
 //

@@ -51,7 +51,7 @@ struct RunCommand: ParsableCommand {
             }
         } catch {
             print(error.breach)
-            throw ExitCode(CaseNotes.breachStatus)
+            throw ExitCode(CaseNotes.violationStatus)
         }
         let seconds = (ContinuousClock.now - start) / .seconds(1)
         print(
@@ -78,7 +78,7 @@ struct RunCommand: ParsableCommand {
         child.waitUntilExit()
         switch (child.terminationReason, child.terminationStatus) {
         case (.exit, 0): return
-        case (.exit, CaseNotes.breachStatus): try report(name, path, "a property was violated")
+        case (.exit, CaseNotes.violationStatus): try report(name, path, "a property was violated")
         case (.exit, let status): throw ExitCode(status)
         case (_, SIGALRM):
             try report(name, path, "timed out after \(CaseNotes.secondsPerCase) seconds")
@@ -101,7 +101,7 @@ struct RunCommand: ParsableCommand {
 /// recording needs no system call.
 struct CaseNotes {
     /// The child's exit status after a property violation.
-    static let breachStatus: Int32 = 3
+    static let violationStatus: Int32 = 3
     /// The timeout of one case.
     static let secondsPerCase: UInt32 = 20
 

@@ -16,7 +16,7 @@ package struct PosixDisk: Disk {
     /// long time.
     private static let maxOpenFiles = 4
     /// The step size in which a bulk disk truncates a file before removing it.
-    private static let removedPieceBytes = 8 << 20
+    private static let truncationStepBytes = 8 << 20
 
     /// The path of the data directory.
     package let directory: String
@@ -68,7 +68,7 @@ package struct PosixDisk: Disk {
         return descriptor
     }
 
-    private mutating func forget(_ file: String) {
+    private mutating func closeDescriptor(_ file: String) {
         open.removeAll { item in
             guard item.file == file else { return false }
             close(item.descriptor)
@@ -175,7 +175,7 @@ package struct PosixDisk: Disk {
         // removed, because removing it could leave a gap in the segment numbers.
         if try self.byteCount(of: file) != byteCount {
             try truncate(descriptor, to: 0, file)
-            try checkRoom(for: byteCount, on: descriptor, file)
+            try checkFreeSpace(for: byteCount, on: descriptor, file)
         }
         do throws(DiskError) {
             try writeZeroes(byteCount, to: descriptor, file)
@@ -190,7 +190,7 @@ package struct PosixDisk: Disk {
 
     /// Fails early if the disk has too little free space. The attempt itself would fill the disk
     /// for all other writers while it lasts.
-    private func checkRoom(
+    private func checkFreeSpace(
         for byteCount: Int, on descriptor: Int32, _ file: String
     ) throws(DiskError) {
         var system = statvfs()
@@ -265,7 +265,7 @@ package struct PosixDisk: Disk {
         }
         // The device's sectors may be larger than the log's, for example.
         writesDirectly = false
-        forget(file)
+        closeDescriptor(file)
         return false
     }
 
@@ -303,23 +303,23 @@ package struct PosixDisk: Disk {
         let start = isBulk ? ContinuousClock.now : nil
         // Never retry a failed sync: the kernel may have dropped the dirty pages.
         guard uninterrupted({ fdatasync(descriptor) }) == 0 else { throw failure("sync", file) }
-        if let start { rest(after: ContinuousClock.now - start) }
+        if let start { throttle(after: ContinuousClock.now - start) }
     }
 
     /// Sleeps three times as long as the disk was busy. The cap avoids a long sleep after a stall.
-    private func rest(after busy: Duration) {
+    private func throttle(after busy: Duration) {
         let microseconds = min(busy * 3, .milliseconds(200)) / .microseconds(1)
         usleep(UInt32(microseconds))
     }
 
     package mutating func rename(_ file: String, to name: String) throws(DiskError) {
-        forget(file)
-        forget(name)
+        closeDescriptor(file)
+        closeDescriptor(name)
         guard Glibc.rename(path(file), path(name)) == 0 else { throw failure("rename", file) }
     }
 
     package mutating func remove(_ file: String) throws(DiskError) {
-        forget(file)
+        closeDescriptor(file)
         let name = isBulk ? try shrink(file) : file
         if unlink(path(name)) != 0, errno != ENOENT { throw failure("remove", name) }
     }
@@ -328,35 +328,37 @@ package struct PosixDisk: Disk {
     /// On a file system mounted with `discard`, removing a 200 MB snapshot at once delayed the
     /// log's syncs by 27–44 ms.
     private mutating func shrink(_ file: String) throws(DiskError) -> String {
-        guard var size = try byteCount(of: file), size > Self.removedPieceBytes else { return file }
+        guard var size = try byteCount(of: file), size > Self.truncationStepBytes else {
+            return file
+        }
         // A partial file must never be visible under the original name. Startup removes `.tmp`
         // files.
-        let aside = file + ".tmp"
-        try rename(file, to: aside)
+        let temporary = file + ".tmp"
+        try rename(file, to: temporary)
         try syncDirectory()
-        while size > Self.removedPieceBytes {
-            size -= Self.removedPieceBytes
-            let descriptor = try descriptor(aside, creating: false)
-            try truncate(descriptor, to: size, aside)
-            try sync(aside)
+        while size > Self.truncationStepBytes {
+            size -= Self.truncationStepBytes
+            let descriptor = try descriptor(temporary, creating: false)
+            try truncate(descriptor, to: size, temporary)
+            try sync(temporary)
         }
-        forget(aside)
-        return aside
+        closeDescriptor(temporary)
+        return temporary
     }
 
-    package mutating func syncDirectory() throws(DiskError) { try syncNames(in: ".") }
+    package mutating func syncDirectory() throws(DiskError) { try syncEntries(in: ".") }
 
     /// Makes the directory's entry in its parent durable. Does nothing if this process lacks
     /// permission to read the parent.
     package func syncParentDirectory() throws(DiskError) {
         do throws(DiskError) {
-            try syncNames(in: "..")
+            try syncEntries(in: "..")
         } catch {
             guard error.kind == .system(EACCES) else { throw error }
         }
     }
 
-    private func syncNames(in place: String) throws(DiskError) {
+    private func syncEntries(in place: String) throws(DiskError) {
         let descriptor = uninterrupted {
             Glibc.open(path(place), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         }

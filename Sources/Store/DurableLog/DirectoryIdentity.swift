@@ -82,10 +82,10 @@ public struct DirectoryIdentity: Equatable, Sendable {
 
     /// Returns the steps that write the identity file atomically and durably.
     func recordingSteps() -> [DiskStep] {
-        let aside = Self.file + ".tmp"
+        let temporary = Self.file + ".tmp"
         return [
-            .remove(file: aside), .write(file: aside, offset: 0, bytes: encoded()),
-            .sync(file: aside), .rename(file: aside, to: Self.file), .syncDirectory,
+            .remove(file: temporary), .write(file: temporary, offset: 0, bytes: encoded()),
+            .sync(file: temporary), .rename(file: temporary, to: Self.file), .syncDirectory,
         ]
     }
 }

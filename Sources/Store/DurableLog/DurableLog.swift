@@ -17,7 +17,7 @@ import Bounds
 //   may have dropped the data and marked the pages clean.
 // - A full disk does not stop the log. Segments are preallocated, so the log detects it while the
 //   active segment still has space, and the segment that failed holds no acknowledged data. See
-//   `shortage`.
+//   `allocationError`.
 //
 // Non-goals
 // - The log does not interpret entries; their bytes and the configuration are opaque.
@@ -54,8 +54,8 @@ public enum LogOutput: Equatable, Sendable {
     /// The entries that `read` requested are unavailable, because they were compacted meanwhile.
     case entriesGone(request: UInt64)
     /// The disk has become too full for another segment, or has space again; see
-    /// `DurableLog.shortage`.
-    case roomChanged
+    /// `DurableLog.allocationError`.
+    case diskSpaceChanged
     /// The log has failed permanently; the member must stop.
     case failed(LogError)
 }
@@ -96,7 +96,7 @@ public struct DurableLog: ~Copyable {
     private static var maxExpectedBatchByteCount: Int { 1 << 20 }
     /// An oversized batch still accepts entries up to this count, so that large entries share a
     /// sync.
-    private static var fewEntries: Int { 8 }
+    private static var maxEntriesInOversizedBatch: Int { 8 }
 
     private let settings: DurableLogSettings
     private let identity: DirectoryIdentity
@@ -123,23 +123,23 @@ public struct DurableLog: ~Copyable {
     private var offset: Int
     /// The sync watermark of the next batch: the end of the previous batch or, after a restart, the
     /// start of the batch that it repeats.
-    private var previousEnd: (segment: UInt64, offset: Int)
+    private var syncWatermark: (segment: UInt64, offset: Int)
     /// The prepared, unused segments in ascending order.
     private var ready: [UInt64] = []
     private var isPreparingSegment = false
     /// The error that prevented allocating another segment on a full disk, or nil if a segment is
     /// ready or can be allocated. While it is set, only the rest of the active segment is writable.
-    public private(set) var shortage: DiskError?
-    /// Whether `shortage` is set. It matches the case, because comparing an error with nil copies
+    public private(set) var allocationError: DiskError?
+    /// Whether `allocationError` is set. It matches the case, because comparing an error with nil copies
     /// it.
-    public var isShortOfRoom: Bool { if case .some = shortage { true } else { false } }
+    public var isDiskFull: Bool { if case .some = allocationError { true } else { false } }
     /// Whether to retry allocating a segment although the last attempt found the disk full.
-    private var triesForRoom = false
+    private var shouldRetryAllocation = false
     /// Obsolete segments that will be recycled, in ascending order. They precede all segments in
     /// use.
     private var spares: [UInt64] = []
     /// Obsolete segments that will be removed, in ascending order. They precede all spares.
-    private var unneeded: [UInt64] = []
+    private var pendingRemoval: [UInt64] = []
     /// Whether an operation is removing or recycling the oldest segments. Only one runs at a time,
     /// because a later one that succeeded after a failure would leave a gap.
     private var isShorteningLog = false
@@ -166,7 +166,7 @@ public struct DurableLog: ~Copyable {
     ///
     /// The first batch opens a new epoch, so that the remains of a torn write cannot be mistaken
     /// for new batches. It repeats the last recovered batch, whose sync may have failed. Until it
-    /// is durable, the caller must not rely on entries after `RecoveredLog.provenIndex`.
+    /// is durable, the caller must not rely on entries after `RecoveredLog.durableIndex`.
     ///
     /// - Parameter token: Completes when that first batch is durable.
     public init(
@@ -187,7 +187,7 @@ public struct DurableLog: ~Copyable {
             segment: recovered.tail.segment, directory: identity.directoryID)
         self.firstOwnSegment = recovered.tail.segment + 1
         self.offset = recovered.tail.offset
-        self.previousEnd = (recovered.tail.provenSegment, recovered.tail.provenOffset)
+        self.syncWatermark = (recovered.tail.syncedSegment, recovered.tail.syncedOffset)
         self.nextBatchNumber = recovered.tail.nextBatchNumber
         self.locations = recovered.locations
         queue.append(OpenBatch(frame: BatchFrame()))
@@ -204,18 +204,18 @@ public struct DurableLog: ~Copyable {
             queue[0].resets = true
         } else {
             queue[0].frame.appendState(vote: vote, base: base)
-            queue[0].frame.append(truncation: recovered.provenIndex)
+            queue[0].frame.append(truncation: recovered.durableIndex)
         }
         queue[0].vote = vote
         queue[0].base = base
         queue[0].commitIndex = recovered.commitIndex
-        locations.truncate(to: recovered.provenIndex)
-        guard recovered.provenIndex < recovered.lastIndex else { return }
-        for entry in recovered.entries where entry.index > recovered.provenIndex {
+        locations.truncate(to: recovered.durableIndex)
+        guard recovered.durableIndex < recovered.lastIndex else { return }
+        for entry in recovered.entries where entry.index > recovered.durableIndex {
             queue[0].frame.append(entry: entry)
         }
         queue[0].highestEntry = recovered.lastIndex
-        queue[0].entries = recovered.provenIndex + 1...recovered.lastIndex
+        queue[0].entries = recovered.durableIndex + 1...recovered.lastIndex
     }
 
     /// The number of bytes queued for writing.
@@ -309,7 +309,7 @@ public struct DurableLog: ~Copyable {
         if let last = queue.indices.last {
             let bytes: Int = queue[last].frame.payloadByteCount
             if bytes < settings.maxBatchPayloadBytes { return }
-            let hasFew: Bool = (queue[last].entries?.count ?? 0) < Self.fewEntries
+            let hasFew: Bool = (queue[last].entries?.count ?? 0) < Self.maxEntriesInOversizedBatch
             // The batch must still fit into a segment after its last entry is added.
             let limit: Int = min(3 * settings.maxBatchPayloadBytes, settings.segmentByteCount / 4)
             if hasFew, bytes < limit { return }
@@ -347,9 +347,9 @@ public struct DurableLog: ~Copyable {
 
     // MARK: - Full disk
 
-    /// Retries allocating a segment. Call this periodically during a `shortage`, because the log
+    /// Retries allocating a segment. Call this periodically during a `allocationError`, because the log
     /// cannot otherwise detect that an operator has freed disk space.
-    public mutating func lookForRoom() { triesForRoom = isShortOfRoom }
+    public mutating func retryAllocation() { shouldRetryAllocation = isDiskFull }
 
     /// Whether the log retains segments before the active one, which a snapshot would release.
     public var hasOlderSegments: Bool { locations.segmentCount > 1 }
@@ -419,8 +419,8 @@ public struct DurableLog: ~Copyable {
         case (.prepareSegment(_, isNew: true), .noSpace):
             // The segment has no data yet; the next attempt recreates it.
             isPreparingSegment = false
-            if !isShortOfRoom { outputs.append(.roomChanged) }
-            shortage = error
+            if !isDiskFull { outputs.append(.diskSpaceChanged) }
+            allocationError = error
         case (.batch, _), (.prepareSegment, _), (.removeSegments, _), (.read, _):
             failure = .disk(error)
             outputs.append(.failed(.disk(error)))
@@ -438,11 +438,11 @@ public struct DurableLog: ~Copyable {
             isPreparingSegment = false
             if !isNew { isShorteningLog = false }
             ready.append(number)
-            if isShortOfRoom { outputs.append(.roomChanged) }
-            shortage = nil
+            if isDiskFull { outputs.append(.diskSpaceChanged) }
+            allocationError = nil
         case .removeSegments:
             isShorteningLog = false
-            triesForRoom = isShortOfRoom
+            shouldRetryAllocation = isDiskFull
         case .read(let request, let range, let expected):
             finishRead(request, range: range, expected: expected, buffers: buffers)
         }
@@ -494,9 +494,11 @@ public struct DurableLog: ~Copyable {
     private mutating func prepareSegmentIfNeeded() {
         guard !hasFailed, !isPreparingSegment else { return }
         // Recycling a spare needs no free disk space.
-        guard spares.isEmpty || (!isShorteningLog && unneeded.isEmpty) else { return }
-        guard !spares.isEmpty || (ready.isEmpty && (!isShortOfRoom || triesForRoom)) else { return }
-        triesForRoom = false
+        guard spares.isEmpty || (!isShorteningLog && pendingRemoval.isEmpty) else { return }
+        guard !spares.isEmpty || (ready.isEmpty && (!isDiskFull || shouldRetryAllocation)) else {
+            return
+        }
+        shouldRetryAllocation = false
         let number = (ready.last ?? segment) + 1
         let file = SegmentName.file(number)
         let isNew = spares.isEmpty
@@ -541,7 +543,7 @@ public struct DurableLog: ~Copyable {
         let start = offset
         let frame = batch.frame.seal(
             seed: segmentSeed, epoch: epoch, batchNumber: nextBatchNumber,
-            syncedSegment: previousEnd.segment, syncedOffset: UInt64(previousEnd.offset),
+            syncedSegment: syncWatermark.segment, syncedOffset: UInt64(syncWatermark.offset),
             commitIndex: batch.commitIndex)
         precondition(
             start + frame.count <= settings.segmentByteCount,
@@ -557,7 +559,7 @@ public struct DurableLog: ~Copyable {
         nextBatchNumber += 1
         expectedBatchByteCount = min(frame.count, Self.maxExpectedBatchByteCount)
         offset = start + frame.count
-        previousEnd = (segment, offset)
+        syncWatermark = (segment, offset)
         isWriting = true
         writingTokens = batch.tokens
         let file = segmentFile
@@ -576,14 +578,14 @@ public struct DurableLog: ~Copyable {
         let surplus = spares.prefix(max(0, spares.count - wanted))
         if !surplus.isEmpty { Bound.readySegments.reached() }
         spares.removeFirst(surplus.count)
-        unneeded += released.filter { $0 < firstOwnSegment } + surplus
+        pendingRemoval += released.filter { $0 < firstOwnSegment } + surplus
     }
 
     private mutating func removeSegmentsIfNeeded() {
-        guard !hasFailed, !isShorteningLog, !unneeded.isEmpty else { return }
+        guard !hasFailed, !isShorteningLog, !pendingRemoval.isEmpty else { return }
         isShorteningLog = true
-        let removable = unneeded
-        unneeded = []
+        let removable = pendingRemoval
+        pendingRemoval = []
         begin(
             // Remove in order and sync after each, so that a crash cannot leave a gap.
             removable.flatMap { [.remove(file: SegmentName.file($0)), .syncDirectory] },

@@ -167,12 +167,12 @@ struct BatchFrame {
         // Append once; five separate appends cost 400 more instructions.
         entry.bytes.withUnsafeBytes { content in
             let byteCount = LogEntry.recordByteCount(content.count)
-            ByteRoom.append(byteCount: byteCount, to: &bytes) { room in
-                room.write(Tag.entry)
-                room.write(index)
-                room.write(term)
-                room.write(UInt32(content.count))
-                room.write(content)
+            ByteWriter.append(byteCount: byteCount, to: &bytes) { buffer in
+                buffer.write(Tag.entry)
+                buffer.write(index)
+                buffer.write(term)
+                buffer.write(UInt32(content.count))
+                buffer.write(content)
             }
         }
     }
@@ -238,7 +238,7 @@ struct BatchFrame {
 
         /// The sync watermark: the position up to which the log was synced when this batch was
         /// written. The stored values are untrusted, so the offset is clamped.
-        var claimedEnd: (segment: UInt64, offset: Int) {
+        var syncWatermark: (segment: UInt64, offset: Int) {
             (syncedSegment, Int(clamping: syncedOffset))
         }
 

@@ -4,8 +4,8 @@ package struct LogTail: Equatable, Sendable {
     package var offset: Int
     package var nextBatchNumber: UInt64
     /// The position up to which the log is known to be synced, usually the start of the last batch.
-    var provenSegment: UInt64
-    var provenOffset: Int
+    var syncedSegment: UInt64
+    var syncedOffset: Int
 }
 
 /// The state that recovery read from a directory's log.
@@ -21,7 +21,7 @@ public struct RecoveredLog: Sendable {
     /// The last entry that is known to be durable. Later entries are in the last batch. If its sync
     /// failed, the kernel may serve it from clean pages of the cache until a power loss ("Can
     /// Applications Recover from fsync Failures?", ATC '20).
-    public internal(set) var provenIndex: UInt64
+    public internal(set) var durableIndex: UInt64
     /// Whether the last batch replaced the whole log.
     var lastBatchResets: Bool
     /// The file and offset of the torn batch that recovery discarded; nil after a clean stop.
@@ -141,23 +141,23 @@ private struct Scan {
     private var commitIndex: UInt64 = 0
     private var epoch: UInt64 = 0
     private var nextBatchNumber: UInt64?
-    private var provenIndex: UInt64 = 0
+    private var durableIndex: UInt64 = 0
     private var lastBatchResets = false
     private var locations = BatchIndex()
     /// The segments scanned since the last valid batch. They hold no batch, but must be released
     /// with the others so that the remaining log has no gaps.
-    private var passed: [UInt64] = []
+    private var emptySegments: [UInt64] = []
     /// The end of the last valid batch.
     private var end: (segment: UInt64, offset: Int) = (0, 0)
     /// The sync watermark of the last valid batch, usually that batch's start. If the batch opened
     /// an epoch, its own sync may have failed too, so the preceding batch is not known to be
     /// durable.
-    private var proven: (segment: UInt64, offset: Int) = (0, 0)
+    private var syncWatermark: (segment: UInt64, offset: Int) = (0, 0)
     /// The start of data that failed verification, as long as no valid batch has been found after
     /// it.
     private var suspect: (segment: UInt64, offset: Int)?
     /// The number of sectors between the last valid batch and the current segment.
-    private var passedSectors = 0
+    private var skippedSectors = 0
     private var tornTail: String?
 
     init(identity: DirectoryIdentity) { self.identity = identity }
@@ -199,21 +199,21 @@ private struct Scan {
                         "it has \(bytes.count) bytes, but its header declares \(header.byteCount)")
             }
         }
-        passed.append(number)
+        emptySegments.append(number)
         var offset = LogFormat.sectorByteCount
         while let next = nextBatch(in: bytes, of: header, from: offset, seed: seed) {
             // The previous segment ended early only because the next batch did not fit.
             suspect = nil
-            passedSectors = 0
+            skippedSectors = 0
             let batch = next.batch
             offset = next.offset
-            try take(batch, in: bytes, segment: number, offset: offset)
-            let claimed = batch.claimedEnd
-            proven = claimed < (number, offset) ? claimed : (number, offset)
+            try replay(batch, in: bytes, segment: number, offset: offset)
+            let claimed = batch.syncWatermark
+            syncWatermark = claimed < (number, offset) ? claimed : (number, offset)
             offset += batch.byteCount
             end = (number, offset)
         }
-        try noteGarbage(in: number, bytes: bytes, from: offset)
+        try checkSegmentTail(in: number, bytes: bytes, from: offset)
         return .used
     }
 
@@ -237,7 +237,7 @@ private struct Scan {
         in bytes: [UInt8], from first: Int, seed: UInt32,
         where isWanted: (BatchFrame.Parsed) -> Bool
     ) -> (batch: BatchFrame.Parsed, offset: Int)? {
-        var sectors = passedSectors
+        var sectors = skippedSectors
         for offset in stride(from: first, to: bytes.count, by: LogFormat.sectorByteCount) {
             defer { sectors += 1 }
             guard let number = BatchFrame.batchNumber(in: bytes, at: offset) else { continue }
@@ -266,11 +266,11 @@ private struct Scan {
             return batch.epoch > segment.epoch && batch.syncedSegment < segment.number
         }
         return batch.batchNumber > expected && batch.epoch > epoch
-            && batch.claimedEnd <= end
+            && batch.syncWatermark <= end
     }
 
     /// Checks the rest of a segment: only a torn batch may follow the last valid one.
-    private mutating func noteGarbage(
+    private mutating func checkSegmentTail(
         in number: UInt64, bytes: [UInt8], from offset: Int
     ) throws(LogError) {
         suspect = (number, offset)
@@ -287,7 +287,7 @@ private struct Scan {
     private mutating func expectNoBatch(in number: UInt64, bytes: [UInt8]) throws(LogError) {
         let seed = LogFormat.seed(segment: number, directory: identity.directoryID)
         guard let found = firstBatch(in: bytes, from: 0, seed: seed, where: { _ in true }) else {
-            passedSectors += bytes.count / LogFormat.sectorByteCount
+            skippedSectors += bytes.count / LogFormat.sectorByteCount
             return
         }
         throw .corrupt(
@@ -305,10 +305,10 @@ private struct Scan {
     ) throws(LogError) {
         let seed = LogFormat.seed(segment: number, directory: identity.directoryID)
         let found = firstBatch(in: bytes, from: first, seed: seed) {
-            $0.epoch >= epoch && claims($0)
+            $0.epoch >= epoch && provesCorruption($0)
         }
         guard let found else {
-            passedSectors += (bytes.count - first) / LogFormat.sectorByteCount
+            skippedSectors += (bytes.count - first) / LogFormat.sectorByteCount
             return
         }
         let place = suspect ?? (number, first)
@@ -321,11 +321,11 @@ private struct Scan {
     }
 
     /// Returns whether the batch's sync watermark is beyond the end of the last valid batch.
-    private func claims(_ batch: BatchFrame.Parsed) -> Bool {
+    private func provesCorruption(_ batch: BatchFrame.Parsed) -> Bool {
         (batch.syncedSegment, batch.syncedOffset) > (end.segment, UInt64(end.offset))
     }
 
-    private mutating func take(
+    private mutating func replay(
         _ batch: BatchFrame.Parsed, in bytes: [UInt8], segment: UInt64, offset: Int
     ) throws(LogError) {
         let file = SegmentName.file(segment)
@@ -337,7 +337,7 @@ private struct Scan {
         }
         var range: ClosedRange<UInt64>?
         var highestEntry: UInt64 = 0
-        provenIndex = entries.last?.index ?? base?.index ?? 0
+        durableIndex = entries.last?.index ?? base?.index ?? 0
         lastBatchResets = false
         for record in records {
             switch record {
@@ -349,7 +349,7 @@ private struct Scan {
                 }
                 vote = recorded
             case .truncation(let index):
-                provenIndex = min(provenIndex, index)
+                durableIndex = min(durableIndex, index)
                 while let last = entries.last, last.index > index { entries.removeLast() }
                 locations.truncate(to: index)
                 range = range.flatMap { $0.lowerBound > index ? nil : $0.clamped(to: 0...index) }
@@ -370,7 +370,7 @@ private struct Scan {
                 dropEntries(through: newBase.index)
             case .reset(let newBase):
                 lastBatchResets = true
-                provenIndex = newBase.index
+                durableIndex = newBase.index
                 base = newBase
                 entries.removeAll()
                 locations.removeAll()
@@ -384,8 +384,8 @@ private struct Scan {
                 BatchLocation(
                     segment: segment, offset: offset, byteCount: batch.byteCount, entries: range))
         }
-        for number in passed { locations.noteWrite(segment: number, highestEntry: 0) }
-        passed.removeAll()
+        for number in emptySegments { locations.noteWrite(segment: number, highestEntry: 0) }
+        emptySegments.removeAll()
         locations.noteWrite(segment: segment, highestEntry: highestEntry)
         commitIndex = max(commitIndex, batch.commitIndex)
         epoch = batch.epoch
@@ -410,11 +410,11 @@ private struct Scan {
         }
         let tail = LogTail(
             segment: end.segment, offset: end.offset, nextBatchNumber: nextBatchNumber,
-            provenSegment: proven.segment, provenOffset: proven.offset)
+            syncedSegment: syncWatermark.segment, syncedOffset: syncWatermark.offset)
         return RecoveredLog(
             vote: vote, base: base, entries: entries,
             commitIndex: min(commitIndex, entries.last?.index ?? base.index),
-            provenIndex: max(provenIndex, base.index), lastBatchResets: lastBatchResets,
+            durableIndex: max(durableIndex, base.index), lastBatchResets: lastBatchResets,
             tornTail: tornTail, epoch: epoch, tail: tail, locations: locations)
     }
 }

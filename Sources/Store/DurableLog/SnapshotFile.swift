@@ -81,7 +81,7 @@ public struct SnapshotFileWriter: Sendable {
         bytes.append(littleEndian: base.chain)
         bytes.append(littleEndian: UInt32(base.configuration.count))
         bytes += base.configuration
-        return closing(bytes)
+        return appendingChecksum(bytes)
     }
 
     /// Encodes content as one frame, or as several if it exceeds the maximum frame size.
@@ -104,7 +104,7 @@ public struct SnapshotFileWriter: Sendable {
         bytes.append(littleEndian: UInt32(compressed.count))
         bytes.append(littleEndian: UInt32(content.count))
         bytes += compressed
-        return closing(bytes)
+        return appendingChecksum(bytes)
     }
 
     /// Returns the file's footer and padding.
@@ -113,7 +113,7 @@ public struct SnapshotFileWriter: Sendable {
         bytes.append(littleEndian: UInt32(0))
         bytes.append(littleEndian: UInt32(0))
         bytes.append(littleEndian: contentByteCount)
-        let end = closing(bytes)
+        let end = appendingChecksum(bytes)
         let padding =
             (SnapshotFormat.paddingUnit - fileByteCount % SnapshotFormat.paddingUnit)
             % SnapshotFormat.paddingUnit
@@ -122,7 +122,7 @@ public struct SnapshotFileWriter: Sendable {
 
     /// Appends a checksum that continues the previous one, which detects missing and reordered
     /// parts.
-    private mutating func closing(_ part: [UInt8]) -> [UInt8] {
+    private mutating func appendingChecksum(_ part: [UInt8]) -> [UInt8] {
         rollingChecksum = CRC32C.checksum(part, seed: rollingChecksum)
         var bytes = part
         bytes.append(littleEndian: rollingChecksum)

@@ -15,10 +15,10 @@ public struct StartRecord: Equatable, Sendable {
     private static let magic: [UInt8] = Array("MARTRUN\n".utf8)
 
     /// The start IDs, newest last.
-    public private(set) var numbers: [UInt64]
+    public private(set) var startIDs: [UInt64]
 
     /// Creates a record with these start IDs.
-    public init(_ numbers: [UInt64] = []) { self.numbers = numbers }
+    public init(_ numbers: [UInt64] = []) { self.startIDs = numbers }
 
     /// Reads the record of a directory. It is empty for a directory of the first release, which has
     /// no such file.
@@ -39,17 +39,17 @@ public struct StartRecord: Equatable, Sendable {
 
     /// Durably records the ID of a process start.
     public mutating func add(_ number: UInt64, to disk: inout some Disk) throws(LogError) {
-        numbers = numbers.suffix(Self.maxCount - 1) + [number]
+        startIDs = startIDs.suffix(Self.maxCount - 1) + [number]
         var bytes = Self.magic
-        bytes.append(littleEndian: UInt32(numbers.count))
-        for number in numbers { bytes.append(littleEndian: number) }
+        bytes.append(littleEndian: UInt32(startIDs.count))
+        for number in startIDs { bytes.append(littleEndian: number) }
         bytes.append(littleEndian: CRC32C.checksum(bytes))
-        let aside = Self.file + ".tmp"
+        let temporary = Self.file + ".tmp"
         do throws(DiskError) {
-            try disk.remove(aside)
-            try disk.write(aside, offset: 0, bytes: bytes)
-            try disk.sync(aside)
-            try disk.rename(aside, to: Self.file)
+            try disk.remove(temporary)
+            try disk.write(temporary, offset: 0, bytes: bytes)
+            try disk.sync(temporary)
+            try disk.rename(temporary, to: Self.file)
             try disk.syncDirectory()
         } catch {
             throw .disk(error)

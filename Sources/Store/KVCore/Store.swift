@@ -22,19 +22,19 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// The time of the newest entry applied that has one, in milliseconds since 1970.
     public internal(set) var appliedTime: UInt64
     /// The replicated cluster version and quota.
-    public internal(set) var rules: ClusterRules
+    public internal(set) var versionRecord: ClusterVersionRecord
 
     /// The users and roles, boxed so that a store without users carries only one reference.
     var authBox: Boxed<AuthState>
     /// Counts the keys that applied entries have visited through ranges and leases. It measures
     /// work, and is not replicated.
     public internal(set) var visitedKeys: Int = 0
-    let rightsCache: RightsCache = RightsCache()
-    @usableFromInline let memory: Memory
+    let permissionCache: PermissionCache = PermissionCache()
+    @usableFromInline let extensionState: ExtensionState
     var tree: KeyTree<KeyOrder>
     var leasedKeys: KeyTree<LeaseOrder>
     var leases: LeaseTable
-    var history: History
+    var history: RevisionHistory
     var membership: MemberTable
     var hasher: RollingHash
     /// The quota used by all versions that have not been compacted.
@@ -45,7 +45,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// The alarms raised by clients or state checks, without the automatic NOSPACE alarm.
     var raisedAlarms: [Alarm]
     /// The size of the last write that the quota rejected, or 0 if there was none.
-    var refusedBytes: UInt64
+    var rejectedBytes: UInt64
     /// The number of changes in the open revision.
     var pendingChanges: UInt32 = 0
     /// The views that may still follow version chains; see `compactStep`.
@@ -54,27 +54,34 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// Creates an empty store.
     public init(limits: StoreLimits = StoreLimits()) {
         self.limits = limits
-        rules = ClusterRules(version: ClusterRules.firstVersion, quotaBytes: limits.quotaBytes)
+        versionRecord = ClusterVersionRecord(
+            clusterVersion: ClusterVersionRecord.firstVersion, quotaBytes: limits.quotaBytes)
         (revision, compactedRevision) = (1, -1)
         (appliedIndex, appliedTerm, appliedTime) = (0, 0, 0)
-        (authBox, memory, membership) = (Boxed(AuthState()), Memory(), MemberTable())
-        (tree, leasedKeys, leases, history) = (KeyTree(), KeyTree(), LeaseTable(), History())
+        (authBox, extensionState, membership) = (
+            Boxed(AuthState()), ExtensionState(), MemberTable()
+        )
+        (tree, leasedKeys, leases, history) = (
+            KeyTree(), KeyTree(), LeaseTable(), RevisionHistory()
+        )
         (hasher, raisedAlarms) = (RollingHash(), [])
-        (versionBytes, reclaimedBytes, refusedBytes) = (0, 0, 0)
+        (versionBytes, reclaimedBytes, rejectedBytes) = (0, 0, 0)
     }
 
     // Replicated state has no default values, so that the compiler checks that a fork has it all.
     private init(forking other: inout Store) {
-        (limits, rules) = (other.limits, other.rules)
+        (limits, versionRecord) = (other.limits, other.versionRecord)
         (revision, compactedRevision) = (other.revision, other.compactedRevision)
         (appliedIndex, appliedTerm) = (other.appliedIndex, other.appliedTerm)
         appliedTime = other.appliedTime
-        (authBox, memory, membership) = (other.authBox, other.memory.fork(), other.membership)
+        (authBox, extensionState, membership) = (
+            other.authBox, other.extensionState.fork(), other.membership
+        )
         (tree, leasedKeys) = (other.tree.fork(), other.leasedKeys.fork())
         (leases, history) = (other.leases, other.history.fork())
         (hasher, raisedAlarms) = (other.hasher, other.raisedAlarms)
         (versionBytes, reclaimedBytes) = (other.versionBytes, other.reclaimedBytes)
-        refusedBytes = other.refusedBytes
+        rejectedBytes = other.rejectedBytes
     }
 
     /// Returns a store in the same state, to which another thread can apply an entry. It shares all
@@ -99,15 +106,15 @@ public struct Store: ~Copyable, @unchecked Sendable {
 
     /// The part of `logicalBytes` used by leases and their last wills.
     public var leaseBytes: UInt64 {
-        UInt64(leases.count) * StoreLimits.leaseBytes + memory.willBytes
+        UInt64(leases.count) * StoreLimits.leaseBytes + extensionState.willBytes
     }
 
     /// The part of `logicalBytes` used by past revisions. A compaction to the current revision
     /// frees it.
-    public var historyBytes: UInt64 { history.reclaimedInAll - reclaimedBytes }
+    public var historyBytes: UInt64 { history.totalReclaimed - reclaimedBytes }
 
     /// Returns the first revision to which a compaction would free at least `bytes` logical bytes.
-    public func revision(givingBack bytes: UInt64) -> Int64 {
+    public func revision(reclaiming bytes: UInt64) -> Int64 {
         history.revision(reclaiming: reclaimedBytes + bytes) ?? revision
     }
 
@@ -160,7 +167,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
 
     /// Executes a range request on the current state.
     public func range(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
-        try Validation.check(request)
+        try RequestValidation.check(request)
         return try reader.range(request)
     }
 
@@ -168,7 +175,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
     public func range(
         _ request: RangeRequest, within bounds: RangeBounds, by principal: Principal? = nil
     ) throws(EtcdError) -> RangeOutcome? {
-        try Validation.check(request)
+        try RequestValidation.check(request)
         return try reader.range(request, within: bounds, filter(request.keys, for: principal))
     }
 
@@ -177,7 +184,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
     public func largeRange(
         _ request: RangeRequest, header: ResponseHeader, by principal: Principal? = nil
     ) throws(EtcdError) -> LargeResponse {
-        try Validation.check(request)
+        try RequestValidation.check(request)
         var header = header
         header.revision = revision
         return LargeResponse(
@@ -214,21 +221,22 @@ public struct Store: ~Copyable, @unchecked Sendable {
     }
 
     /// How many of `candidates`, taken from the front, fit into one expiry entry.
-    public func expiryBatchCount(_ candidates: [Int64], within portions: Portions = .init()) -> Int
+    public func expiryBatchCount(_ candidates: [Int64], within portions: WorkLimits = .init())
+        -> Int
     {
         var keys = 0
-        for (index, id) in candidates.prefix(portions.endedLeases).enumerated() {
-            keys += memory.wills[id]?.changes.count ?? 0
+        for (index, id) in candidates.prefix(portions.expiredLeases).enumerated() {
+            keys += extensionState.wills[id]?.changes.count ?? 0
             visitKeys(ofLease: id) { _ in
                 keys += 1
-                return keys <= portions.endedKeys
+                return keys <= portions.expiredKeys
             }
-            if keys > portions.endedKeys {
+            if keys > portions.expiredKeys {
                 Bound.endedKeys.reached()
                 return max(1, index)
             }
         }
-        return min(candidates.count, portions.endedLeases)
+        return min(candidates.count, portions.expiredLeases)
     }
 
     /// Computes HashKV: a hash of all versions from the last compaction up to `revision`, or up to

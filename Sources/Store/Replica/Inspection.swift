@@ -2,7 +2,7 @@ import DurableLog
 import KVCore
 import RaftCore
 
-/// Accessors for the simulator and tests. Only `spoilState` changes a replica, and all but
+/// Accessors for the simulator and tests. Only `corruptState` changes a replica, and all but
 /// `stateBytes` are cheap enough to call after each event.
 extension Replica {
     /// The current term.
@@ -55,9 +55,9 @@ extension Replica {
         }
     }
     /// The number of pending requests.
-    package var waitingCalls: Int {
+    package var pendingRequestCount: Int {
         writes.pending.count + reads.pending.count + leases.pendingCount
-            + clusterVersion.earlyCalls.count + node.queue.count
+            + versionManager.gatedRequests.count + node.queue.count
     }
 
     /// Encodes the whole store as a snapshot. The bytes are equal on members with the same applied
@@ -72,9 +72,9 @@ extension Replica {
 
 extension Replica {
     /// Corrupts the state hash, as a memory fault would.
-    package mutating func spoilState() { node.store.spoil() }
+    package mutating func corruptState() { node.store.corruptStateHash() }
     /// Whether a corruption alarm applies to this member.
-    package var isInDoubt: Bool { corruption.isAlarmed }
+    package var hasCorruptionAlarm: Bool { corruption.isAlarmed }
 }
 
 extension RecoveredReplica {

@@ -41,9 +41,9 @@ public struct ClientRequest: Sendable {
         /// Maintenance.Alarm.
         case alarm
         /// A request about users and roles.
-        case auth(AuthCall)
+        case auth(AuthRequestKind)
         /// A request for the change history, a confirmed commit or a last will.
-        case memory(MemoryCall)
+        case extensionRequest(ExtensionRequest)
         /// Waits until the member has applied everything that was committed when the request
         /// arrived. The response is empty. Used by health checks.
         case barrier
@@ -163,7 +163,7 @@ public enum ReplicaEvent: Sendable {
 }
 
 /// A successful response to a request.
-public struct Answer: Sendable {
+public struct ClientResponse: Sendable {
     /// What a request waited for, besides its turn.
     public enum Wait: Sendable {
         /// The request did not wait.
@@ -206,7 +206,7 @@ public struct LogProgress: Equatable, Sendable {
 /// array of effects whose elements are as large as the largest case.
 public enum ReplicaEffect: Sendable {
     /// Send responses. All responses of one event are batched, after its other effects.
-    case respond([Answer])
+    case respond([ClientResponse])
     /// Respond with a range that is too large to read at once. Read it in steps on any thread, from
     /// this view and later ones (`view()`).
     indirect case readRange(RequestID, LargeResponse, StoreView)
@@ -240,16 +240,16 @@ public enum ReplicaEffect: Sendable {
     case compacting(Compaction)
     /// A corruption alarm has stopped this member from serving, for this reason. Nil means that it
     /// serves again.
-    case doubtChanged(String?)
+    case corruptionAlarmChanged(String?)
     /// The disk is too full for another log segment. Nil means that it has space again.
-    case roomChanged(shortage: DiskError?)
+    case diskSpaceChanged(shortage: DiskError?)
     /// Whether a log write has been outstanding for an election timeout.
     case diskStalled(Bool)
     /// Validate the values of a permitted write on another thread, then fail or resubmit it.
     indirect case validate(ClientRequest)
     /// Resubmit a write that was not applied, because its validation rules changed after it was
     /// validated.
-    indirect case checkAgain(ClientRequest)
+    indirect case revalidate(ClientRequest)
     /// Changes that were made while authentication is enabled.
     case audit([AuditedEntry])
     /// The member cannot continue.
@@ -263,7 +263,7 @@ public enum ReplicaFailure: Error, Equatable, Sendable, CustomStringConvertible 
     /// The leader's log has a different history.
     case diverged(index: LogIndex, leader: MemberID)
     /// The data directory was rolled back to an older copy.
-    case outdatedDirectory(lastIndex: LogIndex, heldIndex: LogIndex)
+    case staleDirectory(lastIndex: LogIndex, heldIndex: LogIndex)
     /// A committed entry cannot be decoded or is not supported.
     case unreadableEntry(index: LogIndex, reason: String)
 
@@ -277,7 +277,7 @@ public enum ReplicaFailure: Error, Equatable, Sendable, CustomStringConvertible 
             \(String(leader, radix: 16)); remove this member from the cluster and add it again \
             with an empty data directory
             """
-        case .outdatedDirectory(let lastIndex, let heldIndex):
+        case .staleDirectory(let lastIndex, let heldIndex):
             """
             the data directory is an older copy: it ends at entry \(lastIndex), but this member \
             has since held entry \(heldIndex) or run on a newer copy, so votes and \

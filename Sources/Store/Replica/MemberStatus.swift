@@ -37,7 +37,7 @@ public struct MemberStatus: Sendable {
     /// The part of the logical size that is revision history.
     public var historyBytes: UInt64 = 0
     /// The size of the change history, in addition to the logical size.
-    public var keptBytes: UInt64 = 0
+    public var changeHistoryBytes: UInt64 = 0
     /// The part of the logical size that leases use.
     public var leaseBytes: UInt64 = 0
     /// The logical size at which writes are rejected.
@@ -45,7 +45,7 @@ public struct MemberStatus: Sendable {
     /// The rolling hash of all applied changes.
     public var stateHash: UInt64
     /// The cluster version.
-    public var rulesVersion: UInt32 = ClusterRules.firstVersion
+    public var clusterVersion: UInt32 = ClusterVersionRecord.firstVersion
     /// The active alarms.
     public var alarms: [Alarm] = []
     /// The applied membership.

@@ -52,11 +52,11 @@ struct NodeState: ~Copyable {
     var effects: [ReplicaEffect] = []
     /// The responses of the current event, sent as its last effect. One effect per response cost
     /// 300 more instructions.
-    private var answers: [Answer] = []
-    /// Batched like `answers`.
+    private var responses: [ClientResponse] = []
+    /// Batched like `responses`.
     var audited: [AuditedEntry] = []
     /// What the requests that are now being served have waited for.
-    var wait = Answer.Wait.none
+    var wait = ClientResponse.Wait.none
     /// Entries to be forwarded at the end of this event.
     var forwards: [[UInt8]] = []
 
@@ -97,26 +97,26 @@ struct NodeState: ~Copyable {
     // MARK: - Request deadlines
 
     /// Returns the client's deadline, or this member's own if that is earlier.
-    func deadline(of request: ClientRequest) -> CallDeadline {
+    func deadline(of request: ClientRequest) -> RequestDeadline {
         let arrival = now - request.waitedMicroseconds
         guard let timeout = request.timeoutMicroseconds,
             timeout <= settings.requestTimeoutMicroseconds
         else {
-            return CallDeadline(
-                time: arrival + settings.requestTimeoutMicroseconds, isClients: false)
+            return RequestDeadline(
+                time: arrival + settings.requestTimeoutMicroseconds, isSetByClient: false)
         }
-        let margin = min(timeout / 10, Self.maxAnswerMarginMicroseconds)
-        return CallDeadline(time: arrival + timeout - margin, isClients: true)
+        let margin = min(timeout / 10, Self.maxResponseMarginMicroseconds)
+        return RequestDeadline(time: arrival + timeout - margin, isSetByClient: true)
     }
 
     /// This member's own deadline for a request that arrives now.
-    var ownDeadline: CallDeadline {
-        CallDeadline(time: now + settings.requestTimeoutMicroseconds, isClients: false)
+    var ownDeadline: RequestDeadline {
+        RequestDeadline(time: now + settings.requestTimeoutMicroseconds, isSetByClient: false)
     }
 
     /// The maximum margin by which an error precedes the client's deadline, so that the client
     /// receives the reason before it times out.
-    static let maxAnswerMarginMicroseconds: Microseconds = 20_000
+    static let maxResponseMarginMicroseconds: Microseconds = 20_000
 
     // MARK: - Effects
 
@@ -138,7 +138,7 @@ struct NodeState: ~Copyable {
     /// Queues the response to a request.
     mutating func respond(_ request: RequestID, _ message: [UInt8]) {
         responseWork &+= Work.of(bytes: message.count)
-        answers.append(Answer(request: request, message: message, wait: wait))
+        responses.append(ClientResponse(request: request, message: message, wait: wait))
     }
 
     mutating func respond(_ request: RequestID, inSteps response: LargeResponse) {
@@ -175,9 +175,9 @@ struct NodeState: ~Copyable {
         }
         // A stopping member discards all effects except the stop.
         if isStopping { effects.removeAll { if case .stop = $0 { false } else { true } } }
-        if !answers.isEmpty {
-            effects.append(.respond(answers))
-            answers = []
+        if !responses.isEmpty {
+            effects.append(.respond(responses))
+            responses = []
         }
         if sink.isEmpty {
             swap(&sink, &effects)  // Avoids copying each effect.

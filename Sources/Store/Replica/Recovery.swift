@@ -12,8 +12,8 @@ public struct RecoveredReplica: Sendable {
     public var entryCount: Int { log.entries.count }
 
     /// A copy of the log, which shares the entries' memory until `takeLog`.
-    var log: RecoveredLog { parcel.copy }
-    private let parcel: Parcel<RecoveredLog>
+    var log: RecoveredLog { logBox.copy }
+    private let logBox: TransferBox<RecoveredLog>
     /// The Raft metadata of each entry, stored so that the digests are computed only once.
     let metadata: [EntryMetadata]
     let snapshot: LoadedSnapshot?
@@ -44,7 +44,7 @@ public struct RecoveredReplica: Sendable {
     /// Recovers a data directory. The only change that it makes is to remove unfinished files.
     public static func open(
         _ disk: inout some Disk, identity: DirectoryIdentity, limits: StoreLimits,
-        pieces: SnapshotPieces = SnapshotPieces()
+        pieces: SnapshotChunkSizes = SnapshotChunkSizes()
     ) throws(LogError) -> RecoveredReplica {
         let log = try LogRecovery.open(&disk, identity: identity)
         guard let membership = MembershipRecord.decode(log.base.configuration[...]) else {
@@ -58,7 +58,7 @@ public struct RecoveredReplica: Sendable {
             &disk, positions: positions, identity: identity, limits: limits, pieces: pieces)
         let older = try settle(&disk, on: snapshot)
         return RecoveredReplica(
-            identity: identity, parcel: Parcel(log), metadata: metadata, snapshot: snapshot,
+            identity: identity, logBox: TransferBox(log), metadata: metadata, snapshot: snapshot,
             olderSnapshots: older, limits: limits, membership: membership,
             starts: try StartRecord.load(from: &disk))
     }
@@ -97,7 +97,7 @@ public struct RecoveredReplica: Sendable {
     /// Loads the newest snapshot that matches the log.
     private static func newestSnapshot(
         _ disk: inout some Disk, positions: [LogPosition], identity: DirectoryIdentity,
-        limits: StoreLimits, pieces: SnapshotPieces
+        limits: StoreLimits, pieces: SnapshotChunkSizes
     ) throws(LogError) -> LoadedSnapshot? {
         let (base, last) = (positions[0].index, positions[positions.count - 1].index)
         var found: LoadedSnapshot?
@@ -184,7 +184,7 @@ public struct RecoveredReplica: Sendable {
     }
 
     /// Moves the log out. It cannot be accessed afterwards.
-    func takeLog() -> RecoveredLog { parcel.take() }
+    func takeLog() -> RecoveredLog { logBox.take() }
 
     func takeStore() -> Store {
         snapshot?.store.take() ?? Store(limits: limits, membership: membership)
@@ -228,6 +228,6 @@ public struct RecoveredReplica: Sendable {
             entries: zip(metadata, log.entries).map { metadata, entry in
                 (metadata, (try? PeerCodec.configuration(in: entry.bytes)) ?? nil)
             },
-            durableIndex: log.provenIndex, commitIndex: log.commitIndex, seed: seed, now: now)
+            durableIndex: log.durableIndex, commitIndex: log.commitIndex, seed: seed, now: now)
     }
 }

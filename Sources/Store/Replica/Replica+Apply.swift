@@ -9,7 +9,7 @@ extension Replica {
         // Use a local, because each call through `self` would retain and release the observer.
         let observer = applyObserver
         guard !corruption.awaitsResync, !node.backgroundApply.isRunning else { return }
-        let keyLimit = keyLimit ?? node.settings.portions.inlineKeys
+        let keyLimit = keyLimit ?? node.settings.workLimits.inlineKeys
         // Terms never decrease, so one lookup can cover all entries. A lookup per entry cost 150
         // instructions.
         let isOneTerm = node.core.term(at: index) == node.store.appliedTerm
@@ -45,10 +45,10 @@ extension Replica {
             node.stop(.unreadableEntry(index: index, reason: "\(error)"))
             return
         }
-        if envelope.kind == .clusterVersion, let rules = ClusterRules.decode(envelope.body),
-            rules.version > node.settings.supportedVersion
+        if envelope.kind == .clusterVersion, let rules = ClusterVersionRecord.decode(envelope.body),
+            rules.clusterVersion > node.settings.supportedVersion
         {
-            let reason = "this release does not support cluster version \(rules.version)"
+            let reason = "this release does not support cluster version \(rules.clusterVersion)"
             node.stop(.unreadableEntry(index: index, reason: reason))
             return
         }
@@ -138,11 +138,12 @@ extension Replica {
             reports.review(node)
             if !alarms.isEmpty { alarmsChanged() }
         case .resync(let member): corruption.resync(member, node)
-        case .nothing:
+        case .noop:
             leases.expirer.termBegan(now: node.now)
             if node.core.isLeader, term == node.core.term { leases.expirer.start(node) }
         case .auth: watches.reviewPermissions(&node)
-        case .put, .deleteRange, .largeDeletion, .txn, .will, .forgotten, .purged, .failure: break
+        case .put, .deleteRange, .largeDeletion, .txn, .will, .historyExpired, .purged, .failure:
+            break
         }
     }
 
@@ -180,8 +181,8 @@ extension Replica {
             return
         }
         // Installing it now would hide the entries that a stale directory lacks; see
-        // `Introductions`.
-        guard node.now >= introductions.silentUntil else {
+        // `StaleDirectoryCheck`.
+        guard node.now >= staleDirectoryCheck.silentUntil else {
             return snapshots.discardIncoming(mark, &node)
         }
         snapshots.incoming = snapshot

@@ -12,13 +12,13 @@ extension Replica {
             node.effects.append(.peerFault(peer, error))
             return
         }
-        if node.log.isShortOfRoom {
+        if node.log.isDiskFull {
             guard let admitted = diskSpace.admit(message, &node) else { return }
             message = admitted
         }
         switch consume message {
         case .raft(let raft, let entryBytes):
-            guard node.now >= introductions.silentUntil else { return }
+            guard node.now >= staleDirectoryCheck.silentUntil else { return }
             if case .append(let append) = raft.body {
                 replicator.received = (append.previous.index + 1, entryBytes)
             }
@@ -26,21 +26,22 @@ extension Replica {
         case .forward(let term, let envelopes):
             guard !envelopes.isEmpty else { return succession.drained(term, by: peer) }
             writes.proposeForwarded(envelopes, term: term, from: peer, &node)
-        case .forwardRefused(let refusal):
-            writes.forwardsRefused(refusal, &node)
-        case .leaseCall(let call):
+        case .forwardRejected(let rejection):
+            writes.forwardsRejected(rejection, &node)
+        case .leaseRequest(let call):
             leases.acceptForwarded(call, from: peer, &node, &reads)
-        case .leaseAnswer(let answer):
-            leases.leaseAnswered(answer, &node)
-        case .memberCall(let call): membership.acceptForwarded(call, for: peer, &node, &writes)
-        case .stateWanted(let index): snapshots.stateWanted(by: peer, from: index, node, corruption)
+        case .leaseResponse(let response):
+            leases.handleResponse(response, &node)
+        case .memberRequest(let call): membership.acceptForwarded(call, for: peer, &node, &writes)
+        case .snapshotRequest(let index):
+            snapshots.snapshotRequested(by: peer, from: index, node, corruption)
         case .placement(let placement, let canLead):
             preference.receive(placement, canLead: canLead, from: peer, &node)
         case .leaderHold(let term): preference.hold(term: term, node)
         case .steppedDown(let term):
             node.core.step(.leaderProcessGone(leader: peer, term: term), now: node.now)
-        case .memberRefused(let sequence, let code, let message):
-            membership.forwardRefused(
+        case .memberRejected(let sequence, let code, let message):
+            membership.forwardRejected(
                 sequence,
                 EtcdError(code: GRPCStatusCode(rawValue: Int(code)) ?? .unknown, message: message),
                 &node, &writes)
@@ -50,8 +51,8 @@ extension Replica {
     /// Handles a new connection. If the peer is the leader, sends it the writes and reads that
     /// waited for the link.
     mutating func peerConnected(_ peer: MemberID) {
-        introductions.heard(peer)
-        guard clusterVersion.canFollow(peer, node) else {
+        staleDirectoryCheck.peerChecked(peer)
+        guard versionManager.canFollow(peer, node) else {
             node.effects.append(.peerTooOld(peer))
             return
         }
@@ -68,7 +69,7 @@ extension Replica {
     }
 
     mutating func peerProcessGone(_ peer: MemberID) {
-        introductions.heard(peer)
+        staleDirectoryCheck.peerChecked(peer)
         node.connectedPeers.remove(peer)
         node.core.step(.peerDisconnected(peer), now: node.now)
         preference.peersChanged(&node)

@@ -35,17 +35,18 @@ extension Replica {
             clusterID: node.identity.clusterID, id: node.id, leader: node.core.leader,
             term: node.core.term,
             isLeader: node.core.isLeader, isTransferring: node.core.isTransferring,
-            isDrainingForwards: succession.owesRefusals(node),
+            isDrainingForwards: succession.owesRejections(node),
             isLearner: !node.core.configuration.isVoter(node.id), lastIndex: node.core.lastIndex,
             commitIndex: node.core.commitIndex, appliedIndex: node.store.appliedIndex,
             pendingWrites: writes.pending.count, revision: node.store.revision,
             logicalBytes: node.store.logicalBytes,
-            historyBytes: node.store.historyBytes, keptBytes: node.store.keptBytes,
+            historyBytes: node.store.historyBytes,
+            changeHistoryBytes: node.store.changeHistoryBytes,
             leaseBytes: node.store.leaseBytes,
-            quotaBytes: node.store.rules.quotaBytes, stateHash: node.store.stateHash,
-            rulesVersion: node.store.rules.version, alarms: node.store.alarms,
+            quotaBytes: node.store.versionRecord.quotaBytes, stateHash: node.store.stateHash,
+            clusterVersion: node.store.versionRecord.clusterVersion, alarms: node.store.alarms,
             members: node.store.members,
-            removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isShortOfRoom,
+            removedIDs: node.store.removedMemberIDs, isDiskFull: node.log.isDiskFull,
             isDiskStalled: node.isDiskStalled, queuedRequests: node.queue.count,
             leaderHoldMicroseconds: preference.holdEnd(node).map { $0 - node.now })
     }
@@ -80,12 +81,14 @@ extension Replica {
 
     /// Returns the error that denies a caller according to this member's state, or nil if the
     /// caller is allowed.
-    public func refusal(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
-        node.refusal(of: principal, needsRoot: needsRoot)
+    public func authorizationError(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
+        node.authorizationError(of: principal, needsRoot: needsRoot)
     }
 
     /// Returns the stored validation rules, with which the shell validates writes.
-    public func storedRules() -> StoredRules { node.store.storedRules() }
+    public func storedValidationRules() -> StoredValidationRules {
+        node.store.storedValidationRules()
+    }
 
     /// Whether a user has permission for every operation of a transaction, according to this
     /// member's state.
@@ -100,7 +103,7 @@ extension Replica {
 
     /// Whether the change history retains automatic changes, whose entries must then record their
     /// origin.
-    public var keepsPrograms: Bool { mutating get { node.store.keepsPrograms } }
+    public var retainsAutomaticChanges: Bool { mutating get { node.store.retainsAutomaticChanges } }
 
     /// Returns a member's recorded directory ID, or an empty array if it has never run. Unapplied
     /// entries are searched too, because after a restart the whole log may be unapplied until there

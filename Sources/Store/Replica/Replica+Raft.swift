@@ -10,28 +10,28 @@ extension Replica {
         repeat {
             reads.startRound(&node)
             writes.sendForwards(&node)
-            tellCommitInterest()
-            hasDecided = carryOutDecisions()
+            updateCommitInterest()
+            hasDecided = executeRaftEffects()
             if !hasDecided { hasDecided = runDeferredWork() }
             if membership.reviewHeldChange(&node, &writes) { hasDecided = true }
             drainLog()
         } while hasDecided || !logOutputs.isEmpty || !node.forwards.isEmpty
         watches.deliver(&node)
-        snapshots.sendWantedStates(&node, corruption)
+        snapshots.sendRequestedSnapshots(&node, corruption)
         snapshots.takeSnapshotIfDue(&node, corruption)
         snapshots.removeObsoleteSnapshots(&node)
         node.trimTail()
     }
 
     /// Executes Raft's pending effects, and returns whether there were any.
-    private mutating func carryOutDecisions() -> Bool {
+    private mutating func executeRaftEffects() -> Bool {
         if !raftEffects.isEmpty { raftEffects.removeAll(keepingCapacity: true) }
         node.core.flush(into: &raftEffects)
-        for effect in raftEffects { carryOut(effect) }
+        for effect in raftEffects { execute(effect) }
         return !raftEffects.isEmpty
     }
 
-    private mutating func carryOut(_ effect: Effect) {
+    private mutating func execute(_ effect: Effect) {
         switch effect {
         case .persist(let persist):
             diskStall.writeBegan(persist.token, now: node.now)
@@ -69,9 +69,9 @@ extension Replica {
                 replicator.becameDurable(token, &node)
             case .entries(let request, let entries): logRead(request, entries: entries)
             case .entriesGone(let request): logRead(request, entries: [])
-            case .roomChanged:
+            case .diskSpaceChanged:
                 diskSpace.spaceChanged(&node)
-                if !node.log.isShortOfRoom { snapshots.diskSpaceReturned() }
+                if !node.log.isDiskFull { snapshots.diskSpaceReturned() }
             case .failed(let error): node.stop(.log(error))
             }
         }
@@ -79,7 +79,7 @@ extension Replica {
 
     private mutating func logRead(_ request: UInt64, entries: [LogEntry]) {
         guard replicator.beginReadBack(request, entries: entries, &node) else { return }
-        _ = carryOutDecisions()
+        _ = executeRaftEffects()
         replicator.endReadBack()
     }
 
@@ -103,7 +103,7 @@ extension Replica {
         writes.backlog = ApplyBacklog()
         preference.leaderChanged(to: node.id, term: term, &node)
         leases.expirer.clock.stop()
-        clusterVersion.becameLeader(&node)
+        versionManager.becameLeader(&node)
         diskSpace.becameLeader(node)
         node.effects.append(.leaderChanged(leader: node.id, term: term))
         reads.pending.restart()
@@ -112,13 +112,13 @@ extension Replica {
         announcer.announceIfNeeded(&node)
     }
 
-    private mutating func tellCommitInterest() {
+    private mutating func updateCommitInterest() {
         let isWaiting =
             writes.pending.count > 0 || reads.pending.count > 0 || leases.pendingCount > 0
             || watches.watcherCount > 0
         let wanted = !node.core.isLeader && isWaiting
-        guard wanted != toldCommitInterest else { return }
-        toldCommitInterest = wanted
+        guard wanted != reportedCommitInterest else { return }
+        reportedCommitInterest = wanted
         node.core.step(.commitInterest(wanted), now: node.now)
     }
 }

@@ -13,20 +13,20 @@ extension Replica {
         if let failure = node.sizeFailure(of: request.body) {
             return node.effects.append(.fail(request.id, failure))
         }
-        guard hasRoom(for: request) else { return }
+        guard admitPendingRequest(request) else { return }
         do throws(EtcdError) {
-            guard !request.kind.needsPresentState || node.store.auth.isPristine else {
+            guard !request.kind.needsReadRound || node.store.auth.isPristine else {
                 return reads.pending.add(
-                    request.id, .call(Shared(request)), deadline: node.deadline(of: request))
+                    request.id, .admission(Shared(request)), deadline: node.deadline(of: request))
             }
             try node.authorize(request)
         } catch {
             guard request.kind != .hashKV else { return node.fail(request.id, error, detail: "") }
             return reads.pending.add(
-                request.id, .call(Shared(request)), deadline: node.deadline(of: request))
+                request.id, .admission(Shared(request)), deadline: node.deadline(of: request))
         }
         if node.store.revision == 1, request.kind.keyChangingEntry != nil,
-            clusterVersion.holdsFirstWrite(request, node)
+            versionManager.holdsFirstWrite(request, node)
         {
             return
         }
@@ -44,12 +44,14 @@ extension Replica {
     }
 
     /// Whether another request may wait on this member. If not, fails the request.
-    private mutating func hasRoom(for request: ClientRequest) -> Bool {
-        guard waitingCalls < node.settings.maxParkedRequests || request.kind == .leaseKeepAlive
+    private mutating func admitPendingRequest(_ request: ClientRequest) -> Bool {
+        guard
+            pendingRequestCount < node.settings.maxPendingRequests
+                || request.kind == .leaseKeepAlive
         else {
             Bound.parkedCalls.reached()
             let detail = """
-                this member already has \(node.settings.maxParkedRequests) pending requests; \
+                this member already has \(node.settings.maxPendingRequests) pending requests; \
                 send fewer at a time
                 """
             node.fail(request.id, .tooManyRequests, detail: detail)
@@ -62,7 +64,7 @@ extension Replica {
     private mutating func route(_ request: ClientRequest) {
         do throws(RequestFailure) {
             if node.restoreGate.mode != .open { try node.restoreGate.check(request.kind) }
-            if corruption.isAlarmed, request.kind.isAboutData {
+            if corruption.isAlarmed, request.kind.dependsOnData {
                 throw RequestFailure(.corrupt, detail: corruption.detail(node))
             }
             switch request.kind {
@@ -89,13 +91,13 @@ extension Replica {
             case .moveLeader: try transfers.accept(request, &node, &preference)
             case .alarm: try acceptAlarm(request)
             case .auth(let call): try acceptAuth(request, call)
-            case .memory(.purge): try acceptPurge(request)
-            case .memory(let call): try acceptMemory(request, call)
+            case .extensionRequest(.purge): try acceptPurge(request)
+            case .extensionRequest(let call): try acceptExtension(request, call)
             }
         } catch {
             guard error != .extendedRule else {
-                return clusterVersion.hold(
-                    request, untilVersion: ClusterRules.versionWithPurgeAndDocumentRules,
+                return versionManager.hold(
+                    request, untilVersion: ClusterVersionRecord.versionWithPurgeAndDocumentRules,
                     otherwise: error.detail, node)
             }
             node.effects.append(.fail(request.id, error))
@@ -113,7 +115,7 @@ extension Replica {
         if alarm.action == .get {
             return reads.acceptAlarmList(request, kind: alarm.kind, &node, corruption)
         }
-        if node.store.rules.version == ClusterRules.firstVersion {
+        if node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion {
             guard alarm.action == .deactivate else {
                 throw RequestFailure(
                     .notCapable,
@@ -127,7 +129,7 @@ extension Replica {
     }
 
     private mutating func acceptAuth(
-        _ request: ClientRequest, _ call: AuthCall
+        _ request: ClientRequest, _ call: AuthRequestKind
     ) throws(RequestFailure) {
         guard call == .change else {
             return reads.pending.add(request, .auth(call, body: request.body), node)
@@ -135,9 +137,10 @@ extension Replica {
         guard AuthEntry.decode(request.body[...]) != nil else {
             preconditionFailure("the shell must pass a valid auth entry")
         }
-        guard node.store.rules.version >= ClusterRules.versionWithUsers else {
-            return clusterVersion.hold(
-                request, untilVersion: ClusterRules.versionWithUsers,
+        guard node.store.versionRecord.clusterVersion >= ClusterVersionRecord.versionWithUsers
+        else {
+            return versionManager.hold(
+                request, untilVersion: ClusterVersionRecord.versionWithUsers,
                 otherwise: """
                     users and roles need cluster version 3, but a member is down or runs an older \
                     release; upgrade and start all members
@@ -146,15 +149,15 @@ extension Replica {
         writes.propose(.auth, request.body[...], for: request, &node)
     }
 
-    private mutating func acceptMemory(
-        _ request: ClientRequest, _ call: MemoryCall
+    private mutating func acceptExtension(
+        _ request: ClientRequest, _ call: ExtensionRequest
     ) throws(RequestFailure) {
         guard let kind = call.entry else {
-            return reads.pending.add(request, .memory(call, body: request.body), node)
+            return reads.pending.add(request, .extensionRequest(call, body: request.body), node)
         }
-        guard node.store.hasMemory else {
-            return clusterVersion.hold(
-                request, untilVersion: ClusterRules.versionWithMemory,
+        guard node.store.supportsChangeHistory else {
+            return versionManager.hold(
+                request, untilVersion: ClusterVersionRecord.versionWithChangeHistory,
                 otherwise: """
                     confirmed commits and last wills need cluster version 4, but a member is down \
                     or runs an older release; upgrade and start all members
@@ -165,12 +168,12 @@ extension Replica {
         if let transaction = change.transaction {
             let limit = node.settings.maxTxnOperations
             try check { () throws(EtcdError) in
-                try Validation.checkOperations(transaction, maximumOperations: limit)
+                try RequestValidation.checkOperations(transaction, maximumOperations: limit)
             }
-        } else if call == .provisional {
+        } else if call == .confirmedCommit {
             throw RequestFailure(.emptyKey)
         }
-        guard let transaction = change.transaction, node.store.needsCheck(transaction) else {
+        guard let transaction = change.transaction, node.store.needsValidation(transaction) else {
             return writes.propose(kind, body, for: request, &node)
         }
         try writes.proposeChecked(kind, body, for: request, writing: transaction, &node)
@@ -180,8 +183,8 @@ extension Replica {
         let body = request.body[...]
         _ = try parse { () throws(WireError) in try PurgeRequest(decoding: body) }
         guard node.store.canPurge else {
-            return clusterVersion.hold(
-                request, untilVersion: ClusterRules.versionWithPurgeAndDocumentRules,
+            return versionManager.hold(
+                request, untilVersion: ClusterVersionRecord.versionWithPurgeAndDocumentRules,
                 otherwise: """
                     purging needs cluster version 6, but a member is down or runs an older release; \
                     upgrade and start all members
@@ -197,7 +200,7 @@ extension Replica {
         defer { node.wait = .none }
         while let read = reads.pending.popReady(applied: node.store.appliedIndex) {
             node.wait = .round(endedAt: reads.pending.readySince)
-            let deadline: CallDeadline = reads.pending.readyDeadline
+            let deadline: RequestDeadline = reads.pending.readyDeadline
             guard let lane = read.kind.lane else {
                 serve(read)
                 continue
@@ -211,7 +214,8 @@ extension Replica {
     }
 
     /// Serves a read whose turn has come, and charges its work.
-    mutating func serve(_ read: PendingRead, in lane: RequestQueue.Lane, deadline: CallDeadline) {
+    mutating func serve(_ read: PendingRead, in lane: RequestQueue.Lane, deadline: RequestDeadline)
+    {
         let earlierWork: Int = node.responseWork
         if node.queue.isMemoryFull, node.mayBeLarge(read) {
             node.enqueue(read, in: .awaitingMemory, deadline: deadline)
@@ -235,11 +239,12 @@ extension Replica {
         case .txn(let txn): node.serve(txn.value, for: request, by: read.principal)
         case .leases: leases.respondLeases(request, by: read.principal, &node)
         case .auth(let call, let body): node.serve(call, body, for: request, by: read.principal)
-        case .memory(let call, let body): node.serve(call, body, for: request, by: read.principal)
-        case .call(let call): acceptAfterRound(call.value)
+        case .extensionRequest(let call, let body):
+            node.serve(call, body, for: request, by: read.principal)
+        case .admission(let call): acceptAfterRound(call.value)
         case .members:
-            if let refusal = node.refusal(of: read.principal, needsRoot: false) {
-                node.fail(request, refusal, detail: "")
+            if let rejection = node.authorizationError(of: read.principal, needsRoot: false) {
+                node.fail(request, rejection, detail: "")
             } else {
                 node.respondMembers(request)
             }
@@ -264,16 +269,16 @@ extension Replica {
                 reads.failExpired(request, deadline: deadline, &node)
             }
         }
-        reads.pending.askAgain(now: node.now)
+        reads.pending.retryIfDue(now: node.now)
     }
 
-    mutating func serveEarlyCalls() {
-        guard clusterVersion.earlyCalls.count > 0 else { return }
-        for (request, refusal) in clusterVersion.earlyCalls.takeDue(
-            under: node.store.rules.version, now: node.now)
+    mutating func serveGatedRequests() {
+        guard versionManager.gatedRequests.count > 0 else { return }
+        for (request, rejection) in versionManager.gatedRequests.takeDue(
+            under: node.store.versionRecord.clusterVersion, now: node.now)
         {
-            if let refusal {
-                node.effects.append(.fail(request.id, refusal))
+            if let rejection {
+                node.effects.append(.fail(request.id, rejection))
             } else {
                 route(request)
             }

@@ -14,7 +14,7 @@ extension Replica {
         }
         guard node.queue.count > 0 else { return didWork }
         for lane in RequestQueue.Lane.allCases {
-            while node.queue.hasTurns(in: lane), hasRoom(in: lane),
+            while node.queue.hasTurns(in: lane), hasCapacity(in: lane),
                 let (job, deadline) = node.queue.popFirst(in: lane)
             {
                 didWork = true
@@ -28,11 +28,11 @@ extension Replica {
         return didWork
     }
 
-    private func hasRoom(in lane: RequestQueue.Lane) -> Bool {
+    private func hasCapacity(in lane: RequestQueue.Lane) -> Bool {
         switch lane {
         case .smallReads: node.budget.allows(.smallReads)
         case .bulkReads, .awaitingMemory: node.budget.allows(.bulkReads)
-        case .smallWrites, .bulkWrites: writes.hasRoom(in: lane, node)
+        case .smallWrites, .bulkWrites: writes.isWindowOpen(in: lane, node)
         }
     }
 

@@ -44,12 +44,12 @@ public struct Replica: ~Copyable {
     var transfers: LeadershipTransfers = LeadershipTransfers()
     var preference: LeaderPreference = LeaderPreference()
     var announcer: MemberAnnouncer
-    var clusterVersion: ClusterVersionManager = ClusterVersionManager()
+    var versionManager: ClusterVersionManager = ClusterVersionManager()
     var corruption: CorruptionGuard = CorruptionGuard()
     var diskSpace: DiskSpaceMonitor = DiskSpaceMonitor()
     var diskStall: DiskStallMonitor = DiskStallMonitor()
     var reports: MemberReporter
-    var introductions: Introductions
+    var staleDirectoryCheck: StaleDirectoryCheck
     var replicator: Replicator
     var snapshots: SnapshotManager
     private var retention: ChangeRetention = ChangeRetention()
@@ -61,7 +61,7 @@ public struct Replica: ~Copyable {
     /// Buffers that `settle` reuses.
     var raftEffects: [Effect] = []
     var logOutputs: [LogOutput] = []
-    var toldCommitInterest: Bool = false
+    var reportedCommitInterest: Bool = false
     /// Whether committed entries wait for the next turn's budget.
     var isApplyDeferred: Bool = false
 
@@ -93,7 +93,7 @@ public struct Replica: ~Copyable {
         writes = WritePath(
             firstSequence: random.next(), history: settings.history, valueChecks: valueChecks)
         announcer = MemberAnnouncer(attributes)
-        reports = MemberReporter(starts: recovered.starts.numbers)
+        reports = MemberReporter(starts: recovered.starts.startIDs)
         replicator = Replicator(startedAt: now)
         let noOp = Envelope.encode(kind: .noop, origin: Replica.noOrigin, body: [])
         var raftSettings = settings.raft
@@ -102,8 +102,8 @@ public struct Replica: ~Copyable {
         let core = recovered.makeRaft(
             settings: raftSettings, seed: random.next(), now: now)
         // On its first start, a member has no votes or acknowledgements that it could have lost.
-        introductions = Introductions(
-            of: recovered.starts.numbers.count > 1
+        staleDirectoryCheck = StaleDirectoryCheck(
+            of: recovered.starts.startIDs.count > 1
                 ? core.configuration.members.filter { $0 != recovered.identity.memberID } : [],
             deadline: now + settings.raft.electionTimeoutMicroseconds)
         snapshots = SnapshotManager(recovered, mark: core.snapshot)
@@ -148,7 +148,7 @@ public struct Replica: ~Copyable {
         case .cancelled(let request):
             reads.pending.cancel(request)
             node.queue.cancel(request)
-            clusterVersion.earlyCalls.cancel(request)
+            versionManager.gatedRequests.cancel(request)
         case .clientPaused(let client): node.queue.pause(client)
         case .clientResumed(let client): node.queue.resume(client)
         case .memoryFull(let isFull): node.queue.isMemoryFull = isFull
@@ -187,12 +187,12 @@ public struct Replica: ~Copyable {
         case .snapshotReceived(let snapshot, let sender, let term):
             snapshotReceived(snapshot, from: sender, term: term)
         case .forkApplied(let fork): forkApplied(fork)
-        case .transferLeadership(nil): node.handOverLeadership()
+        case .transferLeadership(nil): node.transferLeadership()
         case .transferLeadership(let target):
             node.core.step(.transferLeadership(to: target), now: node.now)
         case .shuttingDown:
             preference.isShuttingDown = true
-            node.handOverLeadership()
+            node.transferLeadership()
         case .fenced(let notice): fence(notice: notice)
         }
         settle()
@@ -203,10 +203,10 @@ public struct Replica: ~Copyable {
 
     private func earliestDeadline() -> Microseconds {
         // Compare two at a time, because `min` with more arguments allocates an array.
-        var deadline = max(node.core.nextDeadline, introductions.silentUntil)
+        var deadline = max(node.core.nextDeadline, staleDirectoryCheck.silentUntil)
         deadline = min(deadline, min(writes.nextDeadline(node), reads.nextDeadline))
         deadline = min(deadline, min(leases.nextDeadline(node), watches.nextDeadline(node)))
-        deadline = min(deadline, min(announcer.nextDeadline, clusterVersion.nextDeadline(node)))
+        deadline = min(deadline, min(announcer.nextDeadline, versionManager.nextDeadline(node)))
         deadline = min(deadline, min(corruption.nextDeadline, diskSpace.nextDeadline))
         deadline = min(deadline, min(reports.nextDeadline(node), retention.nextDeadline(node)))
         deadline = min(deadline, min(preference.nextDeadline, deferredWorkDeadline))
@@ -217,7 +217,7 @@ public struct Replica: ~Copyable {
     static let backgroundStepMicroseconds: Microseconds = 1_000
 
     private mutating func timerFired() {
-        if node.now >= introductions.silentUntil { node.core.step(.timer, now: node.now) }
+        if node.now >= staleDirectoryCheck.silentUntil { node.core.step(.timer, now: node.now) }
         if transfers.endIfAborted(&node) {
             writes.sendUnsentWrites(&node)
             reads.pending.resume()
@@ -225,17 +225,17 @@ public struct Replica: ~Copyable {
         if diskStall.review(&node) || node.now >= preference.nextDeadline {
             preference.review(&node)
         }
-        diskStall.handOverIfStalled(&node)
+        diskStall.transferIfStalled(&node)
         stepWatches()
         membership.promoteStaged(&node)
-        clusterVersion.review(&node)
+        versionManager.review(&node)
         reports.reportIfDue(&node)
         corruption.repairIfDue(&node)
         writes.compactor.compactIfDue(&node)
         writes.compactor.compactForMemory(&node, corruption)
         retention.expireIfDue(&node)
-        writes.offerAgain(&node)
-        serveEarlyCalls()
+        writes.retryRejected(&node)
+        serveGatedRequests()
         writes.failExpired(&node)
         failExpiredReads()
         failExpiredRequests()

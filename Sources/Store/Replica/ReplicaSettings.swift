@@ -11,9 +11,9 @@ public struct ReplicaSettings: Sendable {
     /// The store's quota and limits.
     public var store = StoreLimits()
     /// The limits on the work of one step in the store.
-    public var portions = Portions()
+    public var workLimits = WorkLimits()
     /// The chunk sizes for reading and writing snapshots.
-    public var snapshotPieces = SnapshotPieces()
+    public var snapshotChunkSizes = SnapshotChunkSizes()
     /// The size up to which a range is read directly on the event loop. A larger range is read in
     /// steps. Common ranges stay below this limit; the break-even point has not been measured.
     public var directRange = RangeBounds(visits: 1_024, bytes: 256 << 10)
@@ -31,7 +31,7 @@ public struct ReplicaSettings: Sendable {
     public var requestTimeoutMicroseconds: Microseconds = 5_000_000
     /// The maximum number of pending requests. Further requests are rejected, except lease
     /// renewals.
-    public var maxParkedRequests = 100_000
+    public var maxPendingRequests = 100_000
     /// The log growth in bytes that triggers a snapshot, provided that it also exceeds the last
     /// snapshot's size.
     public var snapshotLogBytes = 128 << 20
@@ -48,7 +48,7 @@ public struct ReplicaSettings: Sendable {
     /// The interval between checkpoints of the remaining TTLs of long leases.
     public var leaseCheckpointMicroseconds: Microseconds = 300_000_000
     /// The interval at which a member with a full disk checks for free space.
-    public var roomLookMicroseconds: Microseconds = 5_000_000
+    public var diskSpaceRetryMicroseconds: Microseconds = 5_000_000
     /// The interval between progress notifications for an idle watch that requested them, as in
     /// etcd.
     public var watchProgressMicroseconds: Microseconds = 600_000_000
@@ -63,12 +63,12 @@ public struct ReplicaSettings: Sendable {
     /// The settings of automatic compaction.
     public var history = HistorySettings()
     /// The retention period of the change history, in milliseconds; 0 for unlimited.
-    public var keptMilliseconds: UInt64 = 90 * 86_400_000
+    public var changeRetentionMilliseconds: UInt64 = 90 * 86_400_000
     /// The interval at which the leader expires old change records.
-    public var keptReviewMicroseconds: Microseconds = 3_600_000_000
+    public var changeExpiryIntervalMicroseconds: Microseconds = 3_600_000_000
     /// The highest cluster version that this member supports. It is lowered only to simulate an
     /// older release.
-    public var supportedVersion = ClusterRules.newestVersion
+    public var supportedVersion = ClusterVersionRecord.newestVersion
     /// Returns the ID for a member that is added with these peer URLs. Only simulations set this;
     /// otherwise the ID is random.
     package var memberID: (@Sendable ([String]) -> MemberID)?
@@ -78,20 +78,24 @@ public struct ReplicaSettings: Sendable {
 
     /// The profile that a member with these settings sends to its peers.
     public var profile: PeerProfile {
-        guard supportedVersion > ClusterRules.firstVersion else { return .first }
-        var abilities = PeerAbilities.all
-        if supportedVersion < ClusterRules.versionWithUsers { abilities.remove(.knowsUsers) }
-        if supportedVersion < ClusterRules.versionWithMemory { abilities.remove(.remembers) }
-        if supportedVersion < ClusterRules.versionWithIndirectPermissions {
+        guard supportedVersion > ClusterVersionRecord.firstVersion else { return .first }
+        var abilities = PeerFeatures.all
+        if supportedVersion < ClusterVersionRecord.versionWithUsers {
+            abilities.remove(.supportsUsers)
+        }
+        if supportedVersion < ClusterVersionRecord.versionWithChangeHistory {
+            abilities.remove(.supportsChangeHistory)
+        }
+        if supportedVersion < ClusterVersionRecord.versionWithIndirectPermissions {
             abilities.remove(.checksIndirectPermissions)
         }
-        if supportedVersion < ClusterRules.versionWithPurgeAndDocumentRules {
-            abilities.subtract([.purgesAndValidatesDocuments, .knowsPlacement])
+        if supportedVersion < ClusterVersionRecord.versionWithPurgeAndDocumentRules {
+            abilities.subtract([.purgesAndValidatesDocuments, .supportsPlacement])
         }
-        if supportedVersion < ClusterRules.versionWithTokenRevocation {
-            abilities.subtract([.revokesTokens, .hearsStepDown])
+        if supportedVersion < ClusterVersionRecord.versionWithTokenRevocation {
+            abilities.subtract([.revokesTokens, .supportsStepDown])
         }
-        return PeerProfile(abilities: abilities, quotaBytes: store.quotaBytes)
+        return PeerProfile(features: abilities, quotaBytes: store.quotaBytes)
     }
 
     /// Raises the request timeout for a long election timeout. A round trip may take nearly that
@@ -108,7 +112,7 @@ public struct ReplicaSettings: Sendable {
 }
 
 /// How much of a snapshot is written, synced and read at once.
-public struct SnapshotPieces: Equatable, Sendable {
+public struct SnapshotChunkSizes: Equatable, Sendable {
     /// The approximate number of uncompressed bytes in one LZ4 frame.
     public var frameBytes = 1 << 20
     /// The number of bytes between syncs. The log shares the disk, and one sync of hundreds of

@@ -69,7 +69,7 @@ package enum DocumentReader {
     }
 
     private static func json(_ text: [UInt8]) throws(DocumentError) -> YAMLNode {
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             return try YAMLNode.parseJSON(text, maxDepth: maxDepth, requiring: .uniqueKeys)
         } catch {
             let line = text.prefix(error.offset).count { $0 == 0x0a } + 1

@@ -32,25 +32,25 @@ package enum Base64 {
         out.withUnsafeMutableBufferPointer { out in
             alphabet.withUnsafeBufferPointer { alphabet in
                 bytes.withUnsafeBufferPointer { bytes in
-                    var place = start
+                    var position = start
                     var index = 0
                     while index + 3 <= bytes.count {
                         let bits =
                             Int(bytes[index]) << 16 | Int(bytes[index + 1]) << 8
                             | Int(bytes[index + 2])
-                        out[place] = alphabet[bits >> 18]
-                        out[place + 1] = alphabet[bits >> 12 & 0x3f]
-                        out[place + 2] = alphabet[bits >> 6 & 0x3f]
-                        out[place + 3] = alphabet[bits & 0x3f]
+                        out[position] = alphabet[bits >> 18]
+                        out[position + 1] = alphabet[bits >> 12 & 0x3f]
+                        out[position + 2] = alphabet[bits >> 6 & 0x3f]
+                        out[position + 3] = alphabet[bits & 0x3f]
                         index += 3
-                        place += 4
+                        position += 4
                     }
                     guard index < bytes.count else { return }
                     let second = index + 1 < bytes.count ? Int(bytes[index + 1]) : 0
                     let bits = Int(bytes[index]) << 16 | second << 8
-                    out[place] = alphabet[bits >> 18]
-                    out[place + 1] = alphabet[bits >> 12 & 0x3f]
-                    if index + 1 < bytes.count { out[place + 2] = alphabet[bits >> 6 & 0x3f] }
+                    out[position] = alphabet[bits >> 18]
+                    out[position + 1] = alphabet[bits >> 12 & 0x3f]
+                    if index + 1 < bytes.count { out[position + 2] = alphabet[bits >> 6 & 0x3f] }
                 }
             }
         }
@@ -66,11 +66,11 @@ package enum Base64 {
         var bits: UInt32 = 0
         var digitCount = 0
         var paddingCount = 0
-        for letter in text[start...] {
-            let value = values[Int(letter)]
+        for character in text[start...] {
+            let value = values[Int(character)]
             guard value != noDigit else {
-                if letter == UInt8(ascii: "\n") || letter == UInt8(ascii: "\r") { continue }
-                guard letter == UInt8(ascii: "=") else { return nil }
+                if character == UInt8(ascii: "\n") || character == UInt8(ascii: "\r") { continue }
+                guard character == UInt8(ascii: "=") else { return nil }
                 paddingCount += 1
                 continue
             }
@@ -109,11 +109,11 @@ package enum Base64 {
                         // Each group's four characters are within `text`, and its three bytes
                         // within `size`.
                         while groups < text.count / 4 {
-                            let place = groups * 4
-                            let first = values[Int(text[place])]
-                            let second = values[Int(text[place + 1])]
-                            let third = values[Int(text[place + 2])]
-                            let fourth = values[Int(text[place + 3])]
+                            let position = groups * 4
+                            let first = values[Int(text[position])]
+                            let second = values[Int(text[position + 1])]
+                            let third = values[Int(text[position + 2])]
+                            let fourth = values[Int(text[position + 3])]
                             guard first | second | third | fourth != noDigit else { break }
                             out[groups * 3] = first << 2 | second >> 4
                             out[groups * 3 + 1] = second << 4 | third >> 2

@@ -52,28 +52,30 @@ package struct DecimalNumber: Hashable, Sendable {
 
     /// Whether a text is a JSON number. This is much faster than parsing it.
     package static func isNumber(_ text: ArraySlice<UInt8>) -> Bool {
-        var place = text.startIndex
+        var position = text.startIndex
         func skipDigits() -> Int {
-            let start = place
-            while place < text.endIndex, 0x30...0x39 ~= text[place] { place += 1 }
-            return place - start
+            let start = position
+            while position < text.endIndex, 0x30...0x39 ~= text[position] { position += 1 }
+            return position - start
         }
-        if text.first == UInt8(ascii: "-") { place += 1 }
-        let first = place
+        if text.first == UInt8(ascii: "-") { position += 1 }
+        let first = position
         let wholeCount = skipDigits()
         guard wholeCount == 1 || wholeCount > 1 && text[first] != UInt8(ascii: "0") else {
             return false
         }
-        if place < text.endIndex, text[place] == UInt8(ascii: ".") {
-            place += 1
+        if position < text.endIndex, text[position] == UInt8(ascii: ".") {
+            position += 1
             guard skipDigits() > 0 else { return false }
         }
-        if place < text.endIndex, text[place] | 0x20 == UInt8(ascii: "e") {
-            place += 1
-            if place < text.endIndex, text[place] == 0x2b || text[place] == 0x2d { place += 1 }
+        if position < text.endIndex, text[position] | 0x20 == UInt8(ascii: "e") {
+            position += 1
+            if position < text.endIndex, text[position] == 0x2b || text[position] == 0x2d {
+                position += 1
+            }
             guard skipDigits() > 0 else { return false }
         }
-        return place == text.endIndex
+        return position == text.endIndex
     }
 
     private static func takeDigits(_ rest: inout ArraySlice<UInt8>) -> ArraySlice<UInt8> {

@@ -30,7 +30,7 @@ package struct JSONNode: Sendable {
     /// Parses a text that holds exactly one value.
     package static func parse(
         _ text: [UInt8], maxDepth: Int, requiring requirement: Requirement? = nil
-    ) throws(JSONReader.Fault) -> JSONNode {
+    ) throws(JSONReader.ParseError) -> JSONNode {
         var reader = JSONReader(text, maxDepth: maxDepth)
         let node = try parse(&reader, requirement)
         guard reader.isAtEnd() else { throw reader.fault("unexpected text after the value") }
@@ -39,7 +39,7 @@ package struct JSONNode: Sendable {
 
     private static func parse(
         _ reader: inout JSONReader, _ requirement: Requirement?
-    ) throws(JSONReader.Fault) -> JSONNode {
+    ) throws(JSONReader.ParseError) -> JSONNode {
         let kind = try reader.kind()
         let start = reader.offset
         let content: Content
@@ -59,13 +59,13 @@ package struct JSONNode: Sendable {
         case .string: content = .string(try reader.readString())
         case .array:
             var elements: [JSONNode] = []
-            try reader.readArray { reader throws(JSONReader.Fault) in
+            try reader.readArray { reader throws(JSONReader.ParseError) in
                 elements.append(try parse(&reader, requirement))
             }
             content = .array(elements)
         case .object:
             var object = Object()
-            try reader.readObject { reader, name throws(JSONReader.Fault) in
+            try reader.readObject { reader, name throws(JSONReader.ParseError) in
                 if requirement == .uniqueKeys, object[name] != nil {
                     throw reader.fault("duplicate property; remove one of them")
                 }

@@ -4,7 +4,7 @@
 /// functions consumes it. A value of an unexpected type is an error, like a syntax error.
 package struct JSONReader {
     /// A parse error with its position.
-    package struct Fault: Error, Equatable {
+    package struct ParseError: Error, Equatable {
         /// The cause, for the document's author.
         package var reason: String
         /// The byte offset of the error.
@@ -45,8 +45,8 @@ package struct JSONReader {
     }
 
     /// Creates an error at the current offset, or at another one.
-    package func fault(_ reason: String, at place: Int? = nil) -> Fault {
-        Fault(reason, offset: place ?? offset)
+    package func fault(_ reason: String, at position: Int? = nil) -> ParseError {
+        ParseError(reason, offset: position ?? offset)
     }
 
     // MARK: - Lookahead
@@ -66,7 +66,7 @@ package struct JSONReader {
     }
 
     /// The type of the next value.
-    package mutating func kind() throws(Fault) -> Kind {
+    package mutating func kind() throws(ParseError) -> Kind {
         skipSpace()
         guard let byte = next else { throw fault("expected a value, found the end of the input") }
         switch byte {
@@ -85,7 +85,7 @@ package struct JSONReader {
         }
     }
 
-    private mutating func expect(_ kind: Kind) throws(Fault) {
+    private mutating func expect(_ kind: Kind) throws(ParseError) {
         let found = try self.kind()
         guard found == kind else {
             throw fault("expected \(kind.rawValue), found \(found.rawValue)")
@@ -97,7 +97,7 @@ package struct JSONReader {
             ? "\(Character(UnicodeScalar(byte)))" : "the byte \(String(byte, radix: 16))"
     }
 
-    private mutating func take(_ word: StaticString) throws(Fault) {
+    private mutating func take(_ word: StaticString) throws(ParseError) {
         let start = offset
         for index in 0..<word.utf8CodeUnitCount {
             guard next == word.utf8Start[index] else {
@@ -112,28 +112,28 @@ package struct JSONReader {
     }
 
     /// Skips the next value of any type.
-    package mutating func skipValue() throws(Fault) {
+    package mutating func skipValue() throws(ParseError) {
         switch try kind() {
         case .string: _ = try readString()
         case .number: _ = try readNumber()
         case .null: _ = try skipNull()
         case .bool: _ = try readBool()
-        case .array: try readArray { reader throws(Fault) in try reader.skipValue() }
-        case .object: try readObject { reader, _ throws(Fault) in try reader.skipValue() }
+        case .array: try readArray { reader throws(ParseError) in try reader.skipValue() }
+        case .object: try readObject { reader, _ throws(ParseError) in try reader.skipValue() }
         }
     }
 
     // MARK: - Literals and numbers
 
     /// Consumes the next value if it is `null`, and returns whether it was.
-    package mutating func skipNull() throws(Fault) -> Bool {
+    package mutating func skipNull() throws(ParseError) -> Bool {
         guard try kind() == .null else { return false }
         try take("null")
         return true
     }
 
     /// Reads a boolean.
-    package mutating func readBool() throws(Fault) -> Bool {
+    package mutating func readBool() throws(ParseError) -> Bool {
         try expect(.bool)
         let value = next == UInt8(ascii: "t")
         try take(value ? "true" : "false")
@@ -141,7 +141,7 @@ package struct JSONReader {
     }
 
     /// Reads a number and returns its source text.
-    package mutating func readNumber() throws(Fault) -> ArraySlice<UInt8> {
+    package mutating func readNumber() throws(ParseError) -> ArraySlice<UInt8> {
         try expect(.number)
         let start = offset
         while let byte = next, Self.isPartOfNumber(byte) { offset += 1 }
@@ -163,7 +163,7 @@ package struct JSONReader {
     // MARK: - Strings
 
     /// Reads a string and returns its UTF-8 bytes.
-    package mutating func readString() throws(Fault) -> [UInt8] {
+    package mutating func readString() throws(ParseError) -> [UInt8] {
         try expect(.string)
         let start = offset
         offset += 1
@@ -202,13 +202,13 @@ package struct JSONReader {
         }
     }
 
-    private mutating func readEscape(into text: inout [UInt8]) throws(Fault) {
+    private mutating func readEscape(into text: inout [UInt8]) throws(ParseError) {
         let start = offset
         offset += 1
-        guard let letter = next else { return }
+        guard let character = next else { return }
         offset += 1
-        switch letter {
-        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(letter)
+        switch character {
+        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(character)
         case UInt8(ascii: "b"): text.append(0x08)
         case UInt8(ascii: "f"): text.append(0x0c)
         case UInt8(ascii: "n"): text.append(0x0a)
@@ -231,11 +231,12 @@ package struct JSONReader {
                 throw fault("unpaired surrogate", at: start)
             }
             text.append(contentsOf: Character(scalar).utf8)
-        default: throw fault("unknown escape sequence \\\(Self.description(of: letter))", at: start)
+        default:
+            throw fault("unknown escape sequence \\\(Self.description(of: character))", at: start)
         }
     }
 
-    private mutating func readFourDigits(_ start: Int) throws(Fault) -> UInt32 {
+    private mutating func readFourDigits(_ start: Int) throws(ParseError) -> UInt32 {
         var value: UInt32 = 0
         for _ in 0..<4 {
             guard let byte = next, let digit = Character(UnicodeScalar(byte)).hexDigitValue else {
@@ -251,17 +252,17 @@ package struct JSONReader {
 
     /// Reads an object. `read` must consume the value of each property.
     package mutating func readObject(
-        _ read: (inout JSONReader, _ name: [UInt8]) throws(Fault) -> Void
-    ) throws(Fault) {
+        _ read: (inout JSONReader, _ name: [UInt8]) throws(ParseError) -> Void
+    ) throws(ParseError) {
         try expect(.object)
-        try readList(until: UInt8(ascii: "}")) { reader throws(Fault) in
+        try readList(until: UInt8(ascii: "}")) { reader throws(ParseError) in
             let name = try reader.readString()
             reader.skipSpace()
             guard reader.next == UInt8(ascii: ":") else {
                 throw reader.fault("expected a colon after the property name")
             }
             reader.offset += 1
-            do throws(Fault) {
+            do throws(ParseError) {
                 try read(&reader, name)
             } catch {
                 throw error.inside(String(decoding: name.prefix(Self.maxNameBytes), as: UTF8.self))
@@ -271,23 +272,23 @@ package struct JSONReader {
 
     /// Reads an array. `read` must consume each element.
     package mutating func readArray(
-        _ read: (inout JSONReader) throws(Fault) -> Void
-    ) throws(Fault) {
+        _ read: (inout JSONReader) throws(ParseError) -> Void
+    ) throws(ParseError) {
         try expect(.array)
-        var place = 0
-        try readList(until: UInt8(ascii: "]")) { reader throws(Fault) in
-            do throws(Fault) {
+        var position = 0
+        try readList(until: UInt8(ascii: "]")) { reader throws(ParseError) in
+            do throws(ParseError) {
                 try read(&reader)
             } catch {
-                throw error.inside("[\(place)]")
+                throw error.inside("[\(position)]")
             }
-            place += 1
+            position += 1
         }
     }
 
     private mutating func readList(
-        until end: UInt8, _ read: (inout JSONReader) throws(Fault) -> Void
-    ) throws(Fault) {
+        until end: UInt8, _ read: (inout JSONReader) throws(ParseError) -> Void
+    ) throws(ParseError) {
         guard depth < maxDepth else {
             throw fault("objects and arrays are nested more than \(maxDepth) levels deep")
         }
@@ -312,14 +313,14 @@ package struct JSONReader {
     }
 }
 
-extension JSONReader.Fault: CustomStringConvertible {
+extension JSONReader.ParseError: CustomStringConvertible {
     /// The path, cause and offset, for the document's author.
     package var description: String {
         "\(path.isEmpty ? "" : "\(path): ")\(reason) (byte \(offset) of the JSON)"
     }
 
     /// The same error with a property name or index prepended to its path.
-    fileprivate func inside(_ step: String) -> JSONReader.Fault {
+    fileprivate func inside(_ step: String) -> JSONReader.ParseError {
         var fault = self
         let isJoined = path.isEmpty || path.hasPrefix("[")
         fault.path = step + (isJoined ? "" : ".") + path

@@ -24,7 +24,7 @@ public struct PrefixMap<Value> {
         let all = Dictionary(values.map { ($0.prefix, $0.value) }, uniquingKeysWith: { $1 })
         entries = all.map { Entry(prefix: $0.key, value: $0.value) }
             .sorted { $0.prefix.lexicographicallyPrecedes($1.prefix) }
-        connect()
+        updateParents()
     }
 
     /// Whether the map has no entries.
@@ -32,22 +32,22 @@ public struct PrefixMap<Value> {
 
     /// Sets the value for a prefix; nil removes it.
     public mutating func set(_ value: Value?, for prefix: [UInt8]) {
-        let place = countUpTo(prefix)
-        if place > 0, entries[place - 1].prefix == prefix { entries.remove(at: place - 1) }
+        let index = countUpTo(prefix)
+        if index > 0, entries[index - 1].prefix == prefix { entries.remove(at: index - 1) }
         if let value {
             entries.insert(Entry(prefix: prefix, value: value), at: countUpTo(prefix))
         }
-        connect()
+        updateParents()
     }
 
     /// Recomputes the parents. In sorted order, an entry's parent always precedes it.
-    private mutating func connect() {
-        for place in entries.indices {
-            var parent = place - 1
-            while parent >= 0, !entries[place].prefix.starts(with: entries[parent].prefix) {
+    private mutating func updateParents() {
+        for index in entries.indices {
+            var parent = index - 1
+            while parent >= 0, !entries[index].prefix.starts(with: entries[parent].prefix) {
                 parent = entries[parent].parent
             }
-            entries[place].parent = parent
+            entries[index].parent = parent
         }
     }
 
@@ -84,17 +84,17 @@ public struct PrefixMap<Value> {
     func findEntry(for key: [UInt8]) -> Entry? {
         // Any prefix of the key is either the last entry at or before the key, or an ancestor of
         // that entry.
-        var place = countUpTo(key) - 1
-        guard place >= 0 else { return nil }
-        let prefix = entries[place].prefix
+        var index = countUpTo(key) - 1
+        guard index >= 0 else { return nil }
+        let prefix = entries[index].prefix
         var sharedCount = 0
         while sharedCount < min(prefix.count, key.count), prefix[sharedCount] == key[sharedCount] {
             sharedCount += 1
         }
-        while place >= 0, entries[place].prefix.count > sharedCount {
-            place = entries[place].parent
+        while index >= 0, entries[index].prefix.count > sharedCount {
+            index = entries[index].parent
         }
-        return place >= 0 ? entries[place] : nil
+        return index >= 0 ? entries[index] : nil
     }
 }
 

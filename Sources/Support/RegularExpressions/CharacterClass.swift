@@ -26,21 +26,21 @@ struct CharacterClass: Sendable {
     func contains(_ scalar: UnicodeScalar) -> Bool {
         var isThere = has(scalar)
         if !isThere, ignoresCase {
-            let small = Self.small(scalar)
+            let small = Self.folded(scalar)
             isThere =
                 has(small) || has(scalar.upper) || has(scalar.lower)
                 || items.contains { item in
                     guard case .range(let range) = item, range.count == 1,
                         let only = UnicodeScalar(range.lowerBound)
                     else { return false }
-                    return Self.small(only) == small
+                    return Self.folded(only) == small
                 }
         }
         return isThere != isNegated
     }
 
     /// Folds case, which also maps the Kelvin sign to `k`.
-    private static func small(_ scalar: UnicodeScalar) -> UnicodeScalar {
+    private static func folded(_ scalar: UnicodeScalar) -> UnicodeScalar {
         scalar.upper.lower
     }
 
@@ -74,8 +74,8 @@ struct CharacterClass: Sendable {
     }
 
     /// The Perl classes `\d`, `\s` and `\w`. The upper-case form is the complement.
-    static func escaped(_ letter: UnicodeScalar) -> CharacterClass? {
-        switch letter {
+    static func escaped(_ character: UnicodeScalar) -> CharacterClass? {
+        switch character {
         case "d": CharacterClass("0"..."9")
         case "D": CharacterClass("0"..."9", isNegated: true)
         case "s": CharacterClass("\t"..."\n", "\u{0c}"..."\r", " "..." ")

@@ -3,10 +3,10 @@ import TextDecoding
 /// A Pike VM, which runs all threads of a program in lockstep: it reads each character once, and
 /// executes each instruction at most once for it. Threads are kept in priority order.
 struct RegexMatcher {
-    private struct Way {
+    private struct MatchThread {
         var instruction: Int
         /// The start and end offset of each group; -1 if unset.
-        var places: [Int]
+        var captures: [Int]
     }
 
     /// The number of instructions that cost one step.
@@ -22,7 +22,7 @@ struct RegexMatcher {
     private var work = 0
     /// The work stack of `follow`. A program can have thousands of consecutive instructions, which
     /// is too deep for recursion.
-    private var open: [Way] = []
+    private var open: [MatchThread] = []
     private var openInstructions: [Int] = []
     /// Where the match of a lookbehind must end.
     private var requiredEnd: Int?
@@ -35,44 +35,45 @@ struct RegexMatcher {
     }
 
     /// The leftmost match, and among those the one with the highest priority.
-    mutating func match(from start: Int) throws(RegexFault) -> RegularExpression.Match? {
-        var ways: [Way] = []
+    mutating func match(from start: Int) throws(RegexError) -> RegularExpression.Match? {
+        var threads: [MatchThread] = []
         var found: [Int]?
         let none = Array(repeating: -1, count: 2 * program.groupNames.count)
-        var place = start
+        var offset = start
         round += 1
         while true {
             if found == nil {
-                try follow(Way(instruction: 0, places: none), at: place, into: &ways)
+                try follow(MatchThread(instruction: 0, captures: none), at: offset, into: &threads)
             }
-            guard !ways.isEmpty else {
-                if found != nil || place >= text.count { break }
-                place += DecodedCharacter(text, at: place).size
+            guard !threads.isEmpty else {
+                if found != nil || offset >= text.count { break }
+                offset += DecodedCharacter(text, at: offset).size
                 round += 1
-                try pay(1)
+                try charge(1)
                 continue
             }
-            let character = place < text.count ? DecodedCharacter(text, at: place) : nil
-            let next = place + (character?.size ?? 1)
-            var others: [Way] = []
+            let character = offset < text.count ? DecodedCharacter(text, at: offset) : nil
+            let next = offset + (character?.size ?? 1)
+            var others: [MatchThread] = []
             round += 1
-            for way in ways {
-                if case .match = program.instructions[way.instruction] {
+            for thread in threads {
+                if case .match = program.instructions[thread.instruction] {
                     // The remaining threads have lower priority.
-                    found = way.places
+                    found = thread.captures
                     break
                 }
-                guard case .character(let set) = program.instructions[way.instruction],
+                guard case .character(let set) = program.instructions[thread.instruction],
                     let character, program.classes[set].contains(character.scalar)
                 else { continue }
                 try follow(
-                    Way(instruction: way.instruction + 1, places: way.places), at: next,
+                    MatchThread(instruction: thread.instruction + 1, captures: thread.captures),
+                    at: next,
                     into: &others)
             }
-            try pay(ways.count)
+            try charge(threads.count)
             guard character != nil else { break }
-            ways = others
-            place = next
+            threads = others
+            offset = next
         }
         return found.map { places in
             stride(from: 0, to: places.count, by: 2).map { group in
@@ -86,67 +87,69 @@ struct RegexMatcher {
 
     /// Whether the pattern matches. Without captures, a thread is only an instruction index and has
     /// no priority.
-    mutating func fits() throws(RegexFault) -> Bool { try fits(from: 0, isAnchored: false) }
+    mutating func matches() throws(RegexError) -> Bool { try matches(from: 0, isAnchored: false) }
 
-    private mutating func fits(from start: Int, isAnchored: Bool) throws(RegexFault) -> Bool {
-        var ways: [Int] = []
+    private mutating func matches(from start: Int, isAnchored: Bool) throws(RegexError) -> Bool {
+        var threads: [Int] = []
         var others: [Int] = []
-        var place = start
+        var offset = start
         round += 1
         while true {
             // Unless anchored, a match may begin at every position.
-            if !isAnchored || place == start, try follow(0, at: place, into: &ways) { return true }
-            guard place < requiredEnd ?? text.count,
-                !ways.isEmpty || !(isAnchored || program.isAnchored)
+            if !isAnchored || offset == start, try follow(0, at: offset, into: &threads) {
+                return true
+            }
+            guard offset < requiredEnd ?? text.count,
+                !threads.isEmpty || !(isAnchored || program.isAnchored)
             else { return false }
-            let character = DecodedCharacter(text, at: place)
-            place += character.size
+            let character = DecodedCharacter(text, at: offset)
+            offset += character.size
             round += 1
-            for way in ways {
-                guard case .character(let set) = program.instructions[way],
+            for thread in threads {
+                guard case .character(let set) = program.instructions[thread],
                     program.classes[set].contains(character.scalar)
                 else { continue }
-                if try follow(way + 1, at: place, into: &others) { return true }
+                if try follow(thread + 1, at: offset, into: &others) { return true }
             }
-            try pay(ways.count)
-            swap(&ways, &others)
+            try charge(threads.count)
+            swap(&threads, &others)
             others.removeAll(keepingCapacity: true)
         }
     }
 
     /// Advances a thread to the instructions that consume a character. Returns true if it reaches a
     /// match.
-    private mutating func follow(_ start: Int, at place: Int, into ways: inout [Int])
-        throws(RegexFault) -> Bool
+    private mutating func follow(_ start: Int, at offset: Int, into threads: inout [Int])
+        throws(RegexError) -> Bool
     {
         openInstructions.append(start)
-        while var way = openInstructions.popLast() {
-            while visited[way] != round {
-                visited[way] = round
+        while var thread = openInstructions.popLast() {
+            while visited[thread] != round {
+                visited[thread] = round
                 work += 1
-                switch program.instructions[way] {
+                switch program.instructions[thread] {
                 case .match:
-                    guard place == requiredEnd ?? place else { break }
+                    guard offset == requiredEnd ?? offset else { break }
                     openInstructions.removeAll()
                     return true
-                case .character: ways.append(way)
+                case .character: threads.append(thread)
                 case .jump(let next):
-                    way = next
+                    thread = next
                     continue
                 case .split(let first, let second):
                     openInstructions.append(second)
-                    way = first
+                    thread = first
                     continue
                 case .save:
-                    way += 1
+                    thread += 1
                     continue
                 case .assertion(let assertion):
-                    guard holds(assertion, at: place) else { break }
-                    way += 1
+                    guard holds(assertion, at: offset) else { break }
+                    thread += 1
                     continue
                 case .lookaround(let index, let kind):
-                    guard try holds(kind, program.subprograms[index], at: place) else { break }
-                    way += 1
+                    guard try holds(kind, program.subprograms[index], at: offset) else { break }
+                    thread += 1
                     continue
                 }
                 break
@@ -158,61 +161,63 @@ struct RegexMatcher {
     // MARK: - Lookaround
 
     private mutating func holds(
-        _ kind: RegexNode.Lookaround, _ subprogram: RegexProgram, at place: Int
+        _ kind: RegexNode.Lookaround, _ subprogram: RegexProgram, at offset: Int
     )
-        throws(RegexFault) -> Bool
+        throws(RegexError) -> Bool
     {
         // Setting up a matcher costs about as much as a few steps.
-        try pay(4 * Self.instructionsPerStep + subprogram.instructions.count)
+        try charge(4 * Self.instructionsPerStep + subprogram.instructions.count)
         var matcher = RegexMatcher(subprogram, text, stepsLeft)
         defer { stepsLeft = matcher.stepsLeft }
-        return try matcher.fits(nextTo: place, isBehind: kind.isBehind) != kind.isNegated
+        return try matcher.matches(nextTo: offset, isBehind: kind.isBehind) != kind.isNegated
     }
 
     /// Whether a match begins at an offset or, with `isBehind`, ends there.
-    private mutating func fits(nextTo anchor: Int, isBehind: Bool) throws(RegexFault) -> Bool {
+    private mutating func matches(nextTo anchor: Int, isBehind: Bool) throws(RegexError) -> Bool {
         requiredEnd = isBehind ? anchor : nil
-        return try fits(from: isBehind ? 0 : anchor, isAnchored: !isBehind)
+        return try matches(from: isBehind ? 0 : anchor, isAnchored: !isBehind)
     }
 
     // MARK: - Shared helpers
 
-    private mutating func pay(_ instructions: Int) throws(RegexFault) {
+    private mutating func charge(_ instructions: Int) throws(RegexError) {
         work += instructions + 1
         guard work >= Self.instructionsPerStep else { return }
-        try RegexFault.spend(work / Self.instructionsPerStep, from: &stepsLeft)
+        try RegexError.spend(work / Self.instructionsPerStep, from: &stepsLeft)
         work %= Self.instructionsPerStep
     }
 
     /// Advances a thread to the instructions that consume a character or report a match.
-    private mutating func follow(_ way: Way, at place: Int, into ways: inout [Way])
-        throws(RegexFault)
+    private mutating func follow(
+        _ thread: MatchThread, at offset: Int, into threads: inout [MatchThread]
+    )
+        throws(RegexError)
     {
-        open.append(way)
-        while var way = open.popLast() {
-            while visited[way.instruction] != round {
-                visited[way.instruction] = round
+        open.append(thread)
+        while var thread = open.popLast() {
+            while visited[thread.instruction] != round {
+                visited[thread.instruction] = round
                 work += 1
-                switch program.instructions[way.instruction] {
-                case .character, .match: ways.append(way)
+                switch program.instructions[thread.instruction] {
+                case .character, .match: threads.append(thread)
                 case .jump(let next):
-                    way.instruction = next
+                    thread.instruction = next
                     continue
                 case .split(let first, let second):
-                    open.append(Way(instruction: second, places: way.places))
-                    way.instruction = first
+                    open.append(MatchThread(instruction: second, captures: thread.captures))
+                    thread.instruction = first
                     continue
                 case .save(let slot):
-                    way.places[slot] = place
-                    way.instruction += 1
+                    thread.captures[slot] = offset
+                    thread.instruction += 1
                     continue
                 case .assertion(let assertion):
-                    guard holds(assertion, at: place) else { break }
-                    way.instruction += 1
+                    guard holds(assertion, at: offset) else { break }
+                    thread.instruction += 1
                     continue
                 case .lookaround(let index, let kind):
-                    guard try holds(kind, program.subprograms[index], at: place) else { break }
-                    way.instruction += 1
+                    guard try holds(kind, program.subprograms[index], at: offset) else { break }
+                    thread.instruction += 1
                     continue
                 }
                 break
@@ -220,19 +225,19 @@ struct RegexMatcher {
         }
     }
 
-    private func holds(_ assertion: RegexNode.Assertion, at place: Int) -> Bool {
+    private func holds(_ assertion: RegexNode.Assertion, at offset: Int) -> Bool {
         switch assertion {
-        case .startOfText: place == 0
-        case .endOfText: place == text.count
-        case .startOfLine: place == 0 || text[place - 1] == 0x0a
-        case .endOfLine: place == text.count || text[place] == 0x0a
-        case .wordBoundary: isWord(at: place - 1) != isWord(at: place)
-        case .noWordBoundary: isWord(at: place - 1) == isWord(at: place)
+        case .startOfText: offset == 0
+        case .endOfText: offset == text.count
+        case .startOfLine: offset == 0 || text[offset - 1] == 0x0a
+        case .endOfLine: offset == text.count || text[offset] == 0x0a
+        case .wordBoundary: isWord(at: offset - 1) != isWord(at: offset)
+        case .noWordBoundary: isWord(at: offset - 1) == isWord(at: offset)
         }
     }
 
-    private func isWord(at place: Int) -> Bool {
-        text.indices.contains(place) && text[place] < 0x80
-            && CharacterClass.word.contains(UnicodeScalar(text[place]))
+    private func isWord(at offset: Int) -> Bool {
+        text.indices.contains(offset) && text[offset] < 0x80
+            && CharacterClass.word.contains(UnicodeScalar(text[offset]))
     }
 }

@@ -7,7 +7,7 @@ indirect enum RegexNode: Sendable {
     case group(RegexNode, number: Int)
     case sequence([RegexNode])
     /// An alternation, which prefers earlier alternatives.
-    case choice([RegexNode])
+    case alternation([RegexNode])
     /// A repetition, which is greedy unless `isLazy`.
     case repetition(RegexNode, least: Int, most: Int?, isLazy: Bool)
 
@@ -30,7 +30,7 @@ indirect enum RegexNode: Sendable {
         case .character: false
         case .group(let node, _): node.canBeEmpty
         case .sequence(let nodes): nodes.allSatisfy(\.canBeEmpty)
-        case .choice(let nodes): nodes.contains(where: \.canBeEmpty)
+        case .alternation(let nodes): nodes.contains(where: \.canBeEmpty)
         case .repetition(let node, let least, _, _): least == 0 || node.canBeEmpty
         }
     }

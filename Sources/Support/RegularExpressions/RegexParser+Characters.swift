@@ -1,9 +1,9 @@
 /// Escapes such as `\d` and `\x41`, and classes such as `[a-z]`.
 extension RegexParser {
-    mutating func parseEscape() throws(RegexFault) -> RegexNode {
-        guard place + 1 < pattern.count else { throw fault("trailing backslash") }
-        let letter = pattern[place + 1]
-        switch letter {
+    mutating func parseEscape() throws(RegexError) -> RegexNode {
+        guard offset + 1 < pattern.count else { throw fault("trailing backslash") }
+        let character = pattern[offset + 1]
+        switch character {
         case "A": return assertion(.startOfText)
         case "z": return assertion(.endOfText)
         case "b": return assertion(.wordBoundary)
@@ -15,29 +15,29 @@ extension RegexParser {
     }
 
     private mutating func assertion(_ assertion: RegexNode.Assertion) -> RegexNode {
-        place += 2
+        offset += 2
         return .assertion(assertion)
     }
 
     /// Parses `\d`, `\pL` and the like; nil if the input has no such class here.
-    private mutating func parseEscapedClass() throws(RegexFault) -> CharacterClass? {
-        guard next == "\\", place + 1 < pattern.count else { return nil }
-        let letter = pattern[place + 1]
-        if var known = CharacterClass.escaped(letter) {
-            place += 2
+    private mutating func parseEscapedClass() throws(RegexError) -> CharacterClass? {
+        guard next == "\\", offset + 1 < pattern.count else { return nil }
+        let character = pattern[offset + 1]
+        if var known = CharacterClass.escaped(character) {
+            offset += 2
             known.ignoresCase = flags.ignoresCase
             return known
         }
-        guard letter == "p" || letter == "P" else { return nil }
-        place += 2
+        guard character == "p" || character == "P" else { return nil }
+        offset += 2
         var name: String?
         if take("{") {
             name = take(until: "}")
-        } else if let letter = next {
-            place += 1
-            name = String(letter)
+        } else if let character = next {
+            offset += 1
+            name = String(character)
         }
-        var isNegated = letter == "P"
+        var isNegated = character == "P"
         if let known = name, known.hasPrefix("^") {
             isNegated.toggle()
             name = String(known.dropFirst())
@@ -53,11 +53,11 @@ extension RegexParser {
             ignoresCase: flags.ignoresCase)
     }
 
-    private mutating func parseEscapedCharacter() throws(RegexFault) -> UnicodeScalar {
-        place += 1
-        guard let letter = next else { throw fault("trailing backslash") }
-        place += 1
-        switch letter {
+    private mutating func parseEscapedCharacter() throws(RegexError) -> UnicodeScalar {
+        offset += 1
+        guard let character = next else { throw fault("trailing backslash") }
+        offset += 1
+        switch character {
         case "a": return "\u{07}"
         case "f": return "\u{0c}"
         case "n": return "\n"
@@ -66,46 +66,46 @@ extension RegexParser {
         case "v": return "\u{0b}"
         case "x": return try parseNumber(radix: 16, most: 2)
         case "u" where syntax == .schema:
-            let digits = pattern[place...].prefix(4).map { String($0) }.joined()
+            let digits = pattern[offset...].prefix(4).map { String($0) }.joined()
             guard digits.count == 4, digits.allSatisfy(\.isHexDigit),
                 let scalar = UInt32(digits, radix: 16).flatMap({ UnicodeScalar($0) })
             else {
                 throw fault(
                     "\\u needs four hexadecimal digits and must not be a surrogate; write \\x{…}")
             }
-            place += 4
+            offset += 4
             return scalar
         case "0": return try parseNumber(radix: 8, most: 2, orZero: true)
         case "1"..."7":
             // A single digit would be a backreference, which RE2 does not support.
             guard let second = next, second >= "0", second <= "7" else {
-                throw fault("the backreference \\\(letter) is not supported")
+                throw fault("the backreference \\\(character) is not supported")
             }
-            place -= 1
+            offset -= 1
             return try parseNumber(radix: 8, most: 3)
         default:
-            let isWord = CharacterClass.word.contains(letter) && letter != "_"
-            guard letter.isASCII, !isWord else {
-                throw fault("unknown escape sequence \\\(letter)")
+            let isWord = CharacterClass.word.contains(character) && character != "_"
+            guard character.isASCII, !isWord else {
+                throw fault("unknown escape sequence \\\(character)")
             }
-            return letter
+            return character
         }
     }
 
     private mutating func parseNumber(
         radix: Int, most: Int, orZero: Bool = false
-    ) throws(RegexFault) -> UnicodeScalar {
+    ) throws(RegexError) -> UnicodeScalar {
         var digits = ""
         if radix == 16, take("{") {
             digits = take(until: "}") ?? ""
         } else {
             while digits.count < most, let digit = next, Int(String(digit), radix: radix) != nil {
                 digits.unicodeScalars.append(digit)
-                place += 1
+                offset += 1
             }
         }
         if digits.isEmpty, orZero { return "\0" }
-        guard radix == 8 || digits.count != 1 || pattern[place - 1] == "}",
+        guard radix == 8 || digits.count != 1 || pattern[offset - 1] == "}",
             let number = UInt32(digits, radix: radix), let scalar = UnicodeScalar(number)
         else { throw fault("\\x needs two hexadecimal digits, or more as \\x{…}") }
         return scalar
@@ -113,15 +113,15 @@ extension RegexParser {
 
     // MARK: - Classes
 
-    mutating func parseClass() throws(RegexFault) -> CharacterClass {
-        let start = place
-        place += 1
+    mutating func parseClass() throws(RegexError) -> CharacterClass {
+        let start = offset
+        offset += 1
         var set = CharacterClass([], ignoresCase: flags.ignoresCase)
         set.isNegated = take("^")
         var isFirst = true
         while isFirst || next != "]" {
             guard next != nil else {
-                place = start
+                offset = start
                 throw fault("missing closing ]; write \\[ for a literal bracket")
             }
             isFirst = false
@@ -139,16 +139,16 @@ extension RegexParser {
                 set.items.append(.range(try parseRange()))
             }
         }
-        place += 1
+        offset += 1
         return set
     }
 
-    private mutating func parseRange() throws(RegexFault) -> ClosedRange<UInt32> {
+    private mutating func parseRange() throws(RegexError) -> ClosedRange<UInt32> {
         let first = try parseClassCharacter()
-        guard next == "-", place + 1 < pattern.count, pattern[place + 1] != "]" else {
+        guard next == "-", offset + 1 < pattern.count, pattern[offset + 1] != "]" else {
             return first.value...first.value
         }
-        place += 1
+        offset += 1
         let last = try parseClassCharacter()
         guard first <= last else {
             throw fault("invalid range; put the lower character first")
@@ -156,10 +156,10 @@ extension RegexParser {
         return first.value...last.value
     }
 
-    private mutating func parseClassCharacter() throws(RegexFault) -> UnicodeScalar {
+    private mutating func parseClassCharacter() throws(RegexError) -> UnicodeScalar {
         guard let scalar = next else { throw fault("missing closing ]") }
         if scalar == "\\" { return try parseEscapedCharacter() }
-        place += 1
+        offset += 1
         return scalar
     }
 }

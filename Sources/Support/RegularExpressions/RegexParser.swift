@@ -12,7 +12,7 @@ struct RegexParser {
     /// The flags that `(?i)` and the like set until the end of a group.
     struct Flags {
         var ignoresCase = false
-        var hasLines = false
+        var isMultiline = false
         var dotIsAll = false
         var isUngreedy = false
     }
@@ -22,7 +22,7 @@ struct RegexParser {
 
     let pattern: [UnicodeScalar]
     let syntax: RegularExpression.Syntax
-    var place = 0
+    var offset = 0
     private(set) var flags = Flags()
     private var depth = 0
     private var groupNames: [String] = [""]
@@ -30,13 +30,13 @@ struct RegexParser {
     /// Returns the syntax tree and the group names, which are empty for unnamed groups.
     static func parse(
         _ pattern: [UInt8], syntax: RegularExpression.Syntax
-    ) throws(RegexFault) -> (node: RegexNode, groupNames: [String]) {
+    ) throws(RegexError) -> (node: RegexNode, groupNames: [String]) {
         guard let text = String(validating: pattern, as: UTF8.self) else {
-            throw RegexFault(
+            throw RegexError(
                 "the regular expression is not valid UTF-8; write other bytes as \\x{…}")
         }
         var parser = RegexParser(pattern: Array(text.unicodeScalars), syntax: syntax)
-        let node = try parser.parseChoice()
+        let node = try parser.parseAlternation()
         guard parser.next == nil else {
             throw parser.fault("unmatched ); write \\) for a literal parenthesis")
         }
@@ -50,31 +50,31 @@ struct RegexParser {
 
     // MARK: - Characters
 
-    var next: UnicodeScalar? { place < pattern.count ? pattern[place] : nil }
+    var next: UnicodeScalar? { offset < pattern.count ? pattern[offset] : nil }
 
     mutating func take(_ text: String) -> Bool {
         let wanted = Array(text.unicodeScalars)
-        guard pattern[place...].starts(with: wanted) else { return false }
-        place += wanted.count
+        guard pattern[offset...].starts(with: wanted) else { return false }
+        offset += wanted.count
         return true
     }
 
     /// Consumes input through `end`, and returns what precedes it.
     mutating func take(until end: UnicodeScalar) -> String? {
-        guard let last = pattern[place...].firstIndex(of: end) else { return nil }
-        defer { place = last + 1 }
+        guard let last = pattern[offset...].firstIndex(of: end) else { return nil }
+        defer { offset = last + 1 }
         var text = String.UnicodeScalarView()
-        text.append(contentsOf: pattern[place..<last])
+        text.append(contentsOf: pattern[offset..<last])
         return String(text)
     }
 
-    func fault(_ reason: String) -> RegexFault {
-        RegexFault("character \(place) of the regular expression: \(reason)")
+    func fault(_ reason: String) -> RegexError {
+        RegexError("character \(offset) of the regular expression: \(reason)")
     }
 
     // MARK: - Structure
 
-    private mutating func parseChoice() throws(RegexFault) -> RegexNode {
+    private mutating func parseAlternation() throws(RegexError) -> RegexNode {
         guard depth < Self.maxDepth else {
             throw fault("groups are nested more than \(Self.maxDepth) levels deep")
         }
@@ -82,10 +82,10 @@ struct RegexParser {
         defer { depth -= 1 }
         var choices: [RegexNode] = []
         repeat { choices.append(try parseSequence()) } while take("|")
-        return choices.count == 1 ? choices[0] : .choice(choices)
+        return choices.count == 1 ? choices[0] : .alternation(choices)
     }
 
-    private mutating func parseSequence() throws(RegexFault) -> RegexNode {
+    private mutating func parseSequence() throws(RegexError) -> RegexNode {
         var nodes: [RegexNode] = []
         while let scalar = next, scalar != "|", scalar != ")" {
             if take("\\Q") {
@@ -108,17 +108,17 @@ struct RegexParser {
     }
 
     /// Parses literal text up to `\E`. A repetition applies only to its last character.
-    private mutating func parseQuoted() throws(RegexFault) -> [RegexNode] {
+    private mutating func parseQuoted() throws(RegexError) -> [RegexNode] {
         var nodes: [RegexNode] = []
         while let scalar = next, !take("\\E") {
-            place += 1
+            offset += 1
             nodes.append(literal(scalar))
         }
         guard let last = nodes.popLast() else { return [] }
         return nodes + [try parseRepetition(of: last)]
     }
 
-    private mutating func parseRepetition(of item: RegexNode) throws(RegexFault) -> RegexNode {
+    private mutating func parseRepetition(of item: RegexNode) throws(RegexError) -> RegexNode {
         var node = item
         var count = 0
         while let (least, most) = try parseCount() {
@@ -140,7 +140,7 @@ struct RegexParser {
         switch node {
         case .empty, .character, .assertion: 1
         case .group(let node, _), .lookaround(let node, _): product(of: node)
-        case .sequence(let nodes), .choice(let nodes): nodes.map(product).max() ?? 1
+        case .sequence(let nodes), .alternation(let nodes): nodes.map(product).max() ?? 1
         case .repetition(let node, let least, let most, _):
             max(1, most ?? least) * product(of: node)
         }
@@ -148,32 +148,32 @@ struct RegexParser {
 
     private var atRepetition: Bool {
         var ahead = self
-        return (try? ahead.parseCount()) != nil || ahead.place > place
+        return (try? ahead.parseCount()) != nil || ahead.offset > offset
     }
 
-    private mutating func parseCount() throws(RegexFault) -> (least: Int, most: Int?)? {
+    private mutating func parseCount() throws(RegexError) -> (least: Int, most: Int?)? {
         switch next {
         case "*":
-            place += 1
+            offset += 1
             return (0, nil)
         case "+":
-            place += 1
+            offset += 1
             return (1, nil)
         case "?":
-            place += 1
+            offset += 1
             return (0, 1)
         case "{":
             // A brace without a count is a literal.
-            let start = place
-            place += 1
+            let start = offset
+            offset += 1
             guard let least = takeNumber() else {
-                place = start
+                offset = start
                 return nil
             }
             var most: Int? = least
             if take(",") { most = takeNumber() }
             guard take("}") else {
-                place = start
+                offset = start
                 return nil
             }
             guard least <= Self.maxCount, most ?? least >= least, most ?? 0 <= Self.maxCount else {
@@ -190,7 +190,7 @@ struct RegexParser {
         var value: Int?
         while let digit = next, digit >= "0", digit <= "9" {
             value = min((value ?? 0) * 10 + Int(digit.value) - 0x30, Self.maxCount + 1)
-            place += 1
+            offset += 1
         }
         return value
     }
@@ -206,30 +206,30 @@ struct RegexParser {
     }
 
     /// Parses one item; returns nil for flags, which only affect what follows.
-    private mutating func parseItem() throws(RegexFault) -> RegexNode? {
+    private mutating func parseItem() throws(RegexError) -> RegexNode? {
         guard let scalar = next else { return nil }
         switch scalar {
         case "(": return try parseGroup()
         case "[": return .character(CompiledClass(try parseClass()))
         case "\\": return try parseEscape()
         case "^":
-            place += 1
-            return .assertion(flags.hasLines ? .startOfLine : .startOfText)
+            offset += 1
+            return .assertion(flags.isMultiline ? .startOfLine : .startOfText)
         case "$":
-            place += 1
-            return .assertion(flags.hasLines ? .endOfLine : .endOfText)
+            offset += 1
+            return .assertion(flags.isMultiline ? .endOfLine : .endOfText)
         case ".":
-            place += 1
+            offset += 1
             return .character(flags.dotIsAll ? Self.anything : Self.anythingOnLine)
         default:
-            place += 1
+            offset += 1
             return literal(scalar)
         }
     }
 
-    private mutating func parseGroup() throws(RegexFault) -> RegexNode? {
-        let start = place
-        place += 1
+    private mutating func parseGroup() throws(RegexError) -> RegexNode? {
+        let start = offset
+        offset += 1
         let outer = flags
         var number: Int?
         let lookaround = takeLookaround()
@@ -248,10 +248,10 @@ struct RegexParser {
             // Schemas only test for a match, so their groups need not capture.
             number = try addGroup("")
         }
-        let inner = try parseChoice()
+        let inner = try parseAlternation()
         flags = outer
         guard take(")") else {
-            place = start
+            offset = start
             throw fault("missing closing ); write \\( for a literal parenthesis")
         }
         if let lookaround { return .lookaround(inner, lookaround) }
@@ -266,7 +266,7 @@ struct RegexParser {
     }
 
     /// Assigns the next number to a capture group.
-    private mutating func addGroup(_ name: String) throws(RegexFault) -> Int {
+    private mutating func addGroup(_ name: String) throws(RegexError) -> Int {
         guard groupNames.count <= Self.maxGroups else {
             throw fault(
                 "there are more than \(Self.maxGroups) capture groups; write (?:…) for those that "
@@ -276,19 +276,19 @@ struct RegexParser {
         return groupNames.count - 1
     }
 
-    private static func lookAround(_ fault: (String) -> RegexFault) -> RegexFault {
+    private static func lookAround(_ fault: (String) -> RegexError) -> RegexError {
         fault("lookahead and lookbehind are not supported; capture a part with (…) and use $1")
     }
 
     /// Parses flags such as `i` or `-s`. Returns true if they end the group, in which case they
     /// apply until the end of the enclosing group.
-    private mutating func parseFlags() throws(RegexFault) -> Bool {
+    private mutating func parseFlags() throws(RegexError) -> Bool {
         var isOn = true
-        while let letter = next {
-            place += 1
-            switch letter {
+        while let character = next {
+            offset += 1
+            switch character {
             case "i": flags.ignoresCase = isOn
-            case "m": flags.hasLines = isOn
+            case "m": flags.isMultiline = isOn
             case "s": flags.dotIsAll = isOn
             case "U": flags.isUngreedy = isOn
             case "-" where isOn: isOn = false

@@ -17,7 +17,7 @@ struct RegexProgram {
     /// The maximum program size. Each input character may execute every instruction.
     static let maxInstructions = 20_000
 
-    static let tooLarge = RegexFault(
+    static let tooLarge = RegexError(
         "the regular expression is too large; shorten it, or lower its repetition counts",
         isLimit: true)
 
@@ -28,7 +28,7 @@ struct RegexProgram {
     private(set) var size: Int = 0
     let groupNames: [String]
 
-    init(_ parsed: (node: RegexNode, groupNames: [String])) throws(RegexFault) {
+    init(_ parsed: (node: RegexNode, groupNames: [String])) throws(RegexError) {
         groupNames = parsed.groupNames
         try add(.group(parsed.node, number: 0))
         try add(.match)
@@ -46,13 +46,13 @@ struct RegexProgram {
         return groupNames.indices.filter { groupNames[$0] == name }
     }
 
-    private mutating func add(_ instruction: Instruction) throws(RegexFault) {
+    private mutating func add(_ instruction: Instruction) throws(RegexError) {
         guard size < Self.maxInstructions else { throw Self.tooLarge }
         size += 1
         instructions.append(instruction)
     }
 
-    private mutating func add(_ node: RegexNode) throws(RegexFault) {
+    private mutating func add(_ node: RegexNode) throws(RegexError) {
         switch node {
         case .empty: break
         case .character(let set):
@@ -69,17 +69,17 @@ struct RegexProgram {
             try add(node)
             try add(.save(2 * number + 1))
         case .sequence(let nodes): for node in nodes { try add(node) }
-        case .choice(let nodes): try addChoice(nodes)
+        case .alternation(let nodes): try addAlternation(nodes)
         case .repetition(let node, let least, let most, let isLazy):
             try addRepetition(of: node, least, most, isLazy)
         }
     }
 
-    private mutating func addChoice(_ nodes: [RegexNode]) throws(RegexFault) {
+    private mutating func addAlternation(_ nodes: [RegexNode]) throws(RegexError) {
         var jumps: [Int] = []
-        for (place, node) in nodes.enumerated() {
+        for (offset, node) in nodes.enumerated() {
             let split = instructions.count
-            let isLast = place + 1 == nodes.count
+            let isLast = offset + 1 == nodes.count
             if !isLast { try add(.split(split + 1, 0)) }
             try add(node)
             guard !isLast else { continue }
@@ -92,12 +92,12 @@ struct RegexProgram {
 
     private mutating func addRepetition(
         of node: RegexNode, _ least: Int, _ most: Int?, _ isLazy: Bool
-    ) throws(RegexFault) {
+    ) throws(RegexError) {
         guard let most else {
             // `x*` is compiled as `(x+)?`, so that an `x` that matches the empty string does so
             // once.
             if least == 0 {
-                return try addOptional(isLazy) { program throws(RegexFault) in
+                return try addOptional(isLazy) { program throws(RegexError) in
                     try program.addLoop(node, isLazy)
                 }
             }
@@ -116,15 +116,15 @@ struct RegexProgram {
     }
 
     private mutating func addOptional(
-        _ isLazy: Bool, _ add: (inout RegexProgram) throws(RegexFault) -> Void
-    ) throws(RegexFault) {
+        _ isLazy: Bool, _ add: (inout RegexProgram) throws(RegexError) -> Void
+    ) throws(RegexError) {
         let split = instructions.count
         try self.add(.split(0, 0))
         try add(&self)
         setSplit(split, split + 1, instructions.count, isLazy)
     }
 
-    private mutating func addLoop(_ node: RegexNode, _ isLazy: Bool) throws(RegexFault) {
+    private mutating func addLoop(_ node: RegexNode, _ isLazy: Bool) throws(RegexError) {
         let start = instructions.count
         try add(node)
         let split = instructions.count

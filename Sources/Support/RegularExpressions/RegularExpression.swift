@@ -26,40 +26,40 @@ package struct RegularExpression: Sendable {
     package var instructionCount: Int { program.size }
 
     /// Compiles a pattern.
-    package init(_ pattern: [UInt8], syntax: Syntax = .re2, stepsLeft: inout Int) throws(RegexFault)
+    package init(_ pattern: [UInt8], syntax: Syntax = .re2, stepsLeft: inout Int) throws(RegexError)
     {
         guard pattern.count <= RegexProgram.maxInstructions else { throw RegexProgram.tooLarge }
         // Parsing a character costs more than matching one.
-        try RegexFault.spend(4 * pattern.count, from: &stepsLeft)
+        try RegexError.spend(4 * pattern.count, from: &stepsLeft)
         program = try RegexProgram(try RegexParser.parse(pattern, syntax: syntax))
-        try RegexFault.spend(program.size / 16, from: &stepsLeft)
+        try RegexError.spend(program.size / 16, from: &stepsLeft)
     }
 
     /// Whether the pattern matches anywhere in the input.
-    package func matches(_ text: [UInt8], stepsLeft: inout Int) throws(RegexFault) -> Bool {
+    package func matches(_ text: [UInt8], stepsLeft: inout Int) throws(RegexError) -> Bool {
         var matcher = RegexMatcher(program, text, stepsLeft)
         defer { stepsLeft = matcher.stepsLeft }
-        return try matcher.fits()
+        return try matcher.matches()
     }
 
     /// All non-overlapping matches. An empty match directly after another match is skipped.
     package func allMatches(
         in text: [UInt8], upTo count: Int = .max, stepsLeft: inout Int
-    ) throws(RegexFault) -> [Match] {
+    ) throws(RegexError) -> [Match] {
         var matches: [Match] = []
         var matcher = RegexMatcher(program, text, stepsLeft)
         defer { stepsLeft = matcher.stepsLeft }
-        var place = 0
+        var offset = 0
         var lastEnd: Int?
-        while matches.count < count, place <= text.count,
-            let match = try matcher.match(from: place), let whole = match[0]
+        while matches.count < count, offset <= text.count,
+            let match = try matcher.match(from: offset), let whole = match[0]
         {
             if !whole.isEmpty || whole.lowerBound != lastEnd { matches.append(match) }
             lastEnd = whole.upperBound
-            place =
-                whole.upperBound > place
+            offset =
+                whole.upperBound > offset
                 ? whole.upperBound
-                : place + (place < text.count ? DecodedCharacter(text, at: place).size : 1)
+                : offset + (offset < text.count ? DecodedCharacter(text, at: offset).size : 1)
         }
         return matches
     }

@@ -18,18 +18,19 @@ package final class RepeatedLines: Sendable {
     }
 
     private let window = Mutex(Window())
-    private let tell: @Sendable (_ text: String, _ hiddenCount: Int) -> Void
+    private let reportSuppressed: @Sendable (_ text: String, _ hiddenCount: Int) -> Void
 
     /// The callback runs at the end of a window, once for each message that had suppressed lines.
-    package init(tell: @escaping @Sendable (_ text: String, _ hiddenCount: Int) -> Void) {
-        self.tell = tell
+    package init(reportSuppressed: @escaping @Sendable (_ text: String, _ hiddenCount: Int) -> Void)
+    {
+        self.reportSuppressed = reportSuppressed
     }
 
     /// Whether a line with this message should be written.
     package func admits(_ text: String) -> Bool {
         let (isShown, isFirst) = window.withLock { window in
-            let isToldApart = window.counts[text] != nil || window.counts.count < Self.maxTexts
-            let kind = isToldApart ? text : Self.otherTexts
+            let isTracked = window.counts[text] != nil || window.counts.count < Self.maxTexts
+            let kind = isTracked ? text : Self.otherTexts
             let count = window.counts[kind, default: 0] + 1
             window.counts[kind] = count
             defer { window.isOpen = true }
@@ -51,7 +52,7 @@ package final class RepeatedLines: Sendable {
             return counts
         }
         for (text, count) in counts.sorted(by: { $0.key < $1.key }) where count > Self.shownCount {
-            tell(text, count - Self.shownCount)
+            reportSuppressed(text, count - Self.shownCount)
         }
     }
 }

@@ -4,18 +4,18 @@ public enum NearestName {
     /// transpositions); nil if none is close.
     public static func find(_ text: String, among candidates: some Sequence<String>) -> String? {
         let wanted = Array(text.lowercased().utf8)
-        var nearest: (name: String, slips: Int)?
+        var nearest: (name: String, distance: Int)?
         for candidate in candidates {
-            let slips = slips(from: wanted, to: Array(candidate.lowercased().utf8))
-            if slips <= max(2, wanted.count / 4), slips < nearest?.slips ?? .max {
-                nearest = (candidate, slips)
+            let distance = editDistance(from: wanted, to: Array(candidate.lowercased().utf8))
+            if distance <= max(2, wanted.count / 4), distance < nearest?.distance ?? .max {
+                nearest = (candidate, distance)
             }
         }
         return nearest?.name
     }
 
     /// The optimal string alignment distance.
-    private static func slips(from first: [UInt8], to second: [UInt8]) -> Int {
+    private static func editDistance(from first: [UInt8], to second: [UInt8]) -> Int {
         var beforeLast: [Int] = []
         var last = Array(0...second.count)
         for (row, byte) in first.enumerated() {

@@ -19,7 +19,7 @@ public struct ServerAddress: Hashable, Sendable {
         let scheme = rest.prefix { $0 != ":" }
         if rest[scheme.endIndex...].hasPrefix("://") {
             guard ["http", "https"].contains(scheme.lowercased()) else {
-                throw Self.foreign(scheme)
+                throw Self.unsupportedScheme(scheme)
             }
             isSecure = scheme.lowercased() == "https"
             rest = rest[scheme.endIndex...].dropFirst("://".count)
@@ -37,7 +37,7 @@ public struct ServerAddress: Hashable, Sendable {
         port = try portText.map { (text) throws(Failure) in try Self.port(text) }
     }
 
-    private static func foreign(_ scheme: Substring) -> Failure {
+    private static func unsupportedScheme(_ scheme: Substring) -> Failure {
         switch scheme.lowercased() {
         case "unix", "unixs": Failure(reason: "only TCP is supported, not Unix domain sockets")
         default: Failure(reason: "the scheme \"\(scheme)\" is not supported")

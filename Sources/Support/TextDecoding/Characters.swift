@@ -15,13 +15,13 @@ package struct DecodedCharacter: Equatable {
     }
 
     /// Decodes the character at an offset.
-    package init(_ bytes: [UInt8], at place: Int) {
-        self = Self.read(bytes, at: place) ?? Self.invalid
+    package init(_ bytes: [UInt8], at offset: Int) {
+        self = Self.read(bytes, at: offset) ?? Self.invalid
     }
 
-    private static func read(_ bytes: [UInt8], at place: Int) -> DecodedCharacter? {
-        guard place < bytes.count else { return nil }
-        let first = bytes[place]
+    private static func read(_ bytes: [UInt8], at offset: Int) -> DecodedCharacter? {
+        guard offset < bytes.count else { return nil }
+        let first = bytes[offset]
         if first < 0x80 { return DecodedCharacter(scalar: UnicodeScalar(first), size: 1) }
         let (size, smallest): (Int, UInt32) =
             switch first {
@@ -30,9 +30,9 @@ package struct DecodedCharacter: Equatable {
             case 0xf0...0xf4: (4, 0x10000)
             default: (0, 0)
             }
-        guard size > 0, place + size <= bytes.count else { return nil }
+        guard size > 0, offset + size <= bytes.count else { return nil }
         var value = UInt32(first) & (0x7f >> UInt32(size))
-        for byte in bytes[place + 1..<place + size] {
+        for byte in bytes[offset + 1..<offset + size] {
             guard byte & 0xc0 == 0x80 else { return nil }
             value = value << 6 | UInt32(byte & 0x3f)
         }
@@ -45,15 +45,15 @@ package struct DecodedCharacter: Equatable {
 package struct Characters: Sequence, IteratorProtocol {
     private let bytes: [UInt8]
     /// The offset of the next character.
-    package private(set) var place = 0
+    package private(set) var offset = 0
 
     package init(_ bytes: [UInt8]) { self.bytes = bytes }
 
     package mutating func next() -> DecodedCharacter? {
-        guard place < bytes.count else { return nil }
-        let first = bytes[place]
-        let character = DecodedCharacter(bytes, at: place)
-        place += first < 0x80 ? 1 : character.size
+        guard offset < bytes.count else { return nil }
+        let first = bytes[offset]
+        let character = DecodedCharacter(bytes, at: offset)
+        offset += first < 0x80 ? 1 : character.size
         return character
     }
 }

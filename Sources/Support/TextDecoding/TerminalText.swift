@@ -8,20 +8,20 @@ package enum TerminalText {
             return String(decoding: bytes, as: UTF8.self)
         }
         var line: String = ""
-        var place: Int = 0
-        while place < bytes.count {
-            let character = DecodedCharacter(bytes, at: place)
+        var offset: Int = 0
+        while offset < bytes.count {
+            let character = DecodedCharacter(bytes, at: offset)
             switch character.scalar {
             case "\n": line += "\\n"
             case "\r": line += "\\r"
             case "\t": line += "\\t"
             case let scalar where character.isInvalid || isControl(scalar):
-                for byte in bytes[place..<place + character.size] {
+                for byte in bytes[offset..<offset + character.size] {
                     line += (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
                 }
             case let scalar: line.unicodeScalars.append(scalar)
             }
-            place += character.size
+            offset += character.size
         }
         return line
     }

@@ -9,8 +9,8 @@ package enum YAMLFile {
     /// error is more helpful than libyaml's.
     package static func read<Value>(
         _ bytes: [UInt8], mode: YAMLTreeReader.Mode = .resolveAliases, secondDocumentRemedy: String,
-        convert: (YAMLNode) throws(YAMLFault) -> Value
-    ) throws(YAMLFault) -> Value? {
+        convert: (YAMLNode) throws(YAMLFileError) -> Value
+    ) throws(YAMLFileError) -> Value? {
         var reader = YAMLTreeReader(withPlainSpaces(bytes), maxDepth: maxDepth, mode: mode)
         let root: YAMLNode?
         do { root = try reader.nextDocument() } catch { throw fault(error, secondDocumentRemedy) }
@@ -26,7 +26,7 @@ package enum YAMLFile {
         return bytes.contains(noBreakSpace[1]) ? bytes.replacing(noBreakSpace, with: [0x20]) : bytes
     }
 
-    private static func fault(_ error: YAMLError, _ secondDocumentRemedy: String) -> YAMLFault {
+    private static func fault(_ error: YAMLError, _ secondDocumentRemedy: String) -> YAMLFileError {
         var cause = error.summary
         let remedy: String
         switch error.kind {
@@ -47,6 +47,6 @@ package enum YAMLFile {
         case .excessiveAliasing: remedy = "use fewer aliases"
         case .secondDocument: remedy = secondDocumentRemedy
         }
-        return YAMLFault(line: error.line, cause: cause, remedy: remedy)
+        return YAMLFileError(line: error.line, cause: cause, remedy: remedy)
     }
 }

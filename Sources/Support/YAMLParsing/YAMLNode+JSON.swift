@@ -4,7 +4,7 @@ extension YAMLNode {
     /// Reads JSON into the same tree. libyaml cannot: it rejects surrogate pairs and long keys.
     package static func parseJSON(
         _ text: [UInt8], maxDepth: Int, requiring requirement: JSONNode.Requirement? = nil
-    ) throws(JSONReader.Fault) -> YAMLNode {
+    ) throws(JSONReader.ParseError) -> YAMLNode {
         var (line, offset) = (1, 0)
         func scalar(_ bytes: some Collection<UInt8>, isPlain: Bool) -> Content {
             .scalar(String(decoding: bytes, as: UTF8.self), isPlain: isPlain, tag: nil)

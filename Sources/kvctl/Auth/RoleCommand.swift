@@ -72,8 +72,8 @@ struct RoleCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let answer = try await globals.makeClient().roleList()
-            Output.write(globals.printer.names("roles", answer.roles, answer.header))
+            let response = try await globals.makeClient().roleList()
+            Output.write(globals.printer.names("roles", response.roles, response.header))
         }
     }
 

@@ -108,8 +108,8 @@ struct UserCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let answer = try await globals.makeClient().userList()
-            Output.write(globals.printer.names("users", answer.users, answer.header))
+            let response = try await globals.makeClient().userList()
+            Output.write(globals.printer.names("users", response.users, response.header))
         }
     }
 

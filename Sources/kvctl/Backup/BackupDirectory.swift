@@ -77,7 +77,7 @@ struct BackupDirectory {
         {
             return true
         }
-        Output.complain("ignoring \(file): it is not a readable backup of this cluster")
+        Output.printError("ignoring \(file): it is not a readable backup of this cluster")
         return false
     }
 
@@ -89,7 +89,7 @@ struct BackupDirectory {
                 time(nil) - status.st_mtim.tv_sec > Self.abandonedSeconds
             else { continue }
             // A leftover that cannot be removed must not prevent the backup.
-            do { try Self.remove(path + name) } catch { Output.complain(error.text) }
+            do { try Self.remove(path + name) } catch { Output.printError(error.text) }
         }
     }
 

@@ -15,7 +15,7 @@ struct InitialMembers {
     let record: MembershipRecord
     let identity: DirectoryIdentity
 
-    private static let usualURL = "http://localhost:2380"
+    private static let defaultURL = "http://localhost:2380"
 
     /// Parses the membership flags of `snapshot restore`.
     init(name: String, cluster: String?, ownURLs: String?) throws(CommandFailure) {
@@ -35,7 +35,7 @@ struct InitialMembers {
                 all.append((pair[0], urls))
             }
         }
-        if all.isEmpty { all = [(name, ownURLs ?? [Self.usualURL])] }
+        if all.isEmpty { all = [(name, ownURLs ?? [Self.defaultURL])] }
         guard let own = all.firstIndex(where: { $0.name == name }) else {
             throw .usage(
                 "--initial-cluster does not include this member, \"\(name)\"; add it, or change --name"

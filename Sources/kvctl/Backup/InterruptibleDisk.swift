@@ -4,7 +4,7 @@ import Glibc
 import Synchronization
 
 /// Defers SIGINT, SIGTERM and SIGHUP while the program has work to finish or clean up.
-enum EndSignal {
+enum DeferredSignal {
     private static let numbers = [SIGINT, SIGTERM, SIGHUP]
     private static let received = Atomic<Int32>(0)
 
@@ -15,12 +15,12 @@ enum EndSignal {
     }
 
     /// Starts recording these signals instead of terminating.
-    static func note() {
+    static func startDeferring() {
         // Initialize the static before a signal handler can access it.
         received.store(0, ordering: .relaxed)
         for number in numbers {
             // Keep ignoring a signal that was ignored, as under `nohup`.
-            let former = signal(number) { EndSignal.received.store($0, ordering: .relaxed) }
+            let former = signal(number) { DeferredSignal.received.store($0, ordering: .relaxed) }
             if unsafeBitCast(former, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) {
                 signal(number, SIG_IGN)
             }
@@ -49,7 +49,7 @@ struct InterruptibleDisk: Disk {
     mutating func closeAll() { disk.closeAll() }
 
     private func check(_ call: String, _ file: String) throws(DiskError) {
-        guard EndSignal.number != nil else { return }
+        guard DeferredSignal.number != nil else { return }
         throw DiskError(call: call, path: disk.directory + "/" + file, code: EINTR)
     }
 

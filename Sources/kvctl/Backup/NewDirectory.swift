@@ -31,11 +31,11 @@ enum NewDirectory {
     }
 
     /// Creates the directory of a new cluster's first member.
-    static func make(
+    static func create(
         _ path: String, _ identity: DirectoryIdentity, _ state: RestoredState,
         _ record: RestoreRecord?, fencing: FencingPlan?
     ) throws(CommandFailure) {
-        EndSignal.note()
+        DeferredSignal.startDeferring()
         let wasThere = access(path, F_OK) == 0
         let lock: DirectoryLock
         do throws(DirectoryLockError) {
@@ -60,7 +60,7 @@ enum NewDirectory {
         } catch {
             disk.closeAll()
             clear(path, wasThere: wasThere)
-            if let number = EndSignal.number { throw CommandFailure("", status: 128 + number) }
+            if let number = DeferredSignal.number { throw CommandFailure("", status: 128 + number) }
             throw failure(error)
         }
         try giveFilesToOwner(of: path)

@@ -100,7 +100,7 @@ extension SnapshotCommand {
                     restore: record)
             }
             progress.show("writing \(path)")
-            try NewDirectory.make(path, members.identity, content.state, record, fencing: fencing)
+            try NewDirectory.create(path, members.identity, content.state, record, fencing: fencing)
             progress.finish()
             let report = RestoreReport(
                 source: source, directory: path, members: members, oldRevision: content.revision,
@@ -170,7 +170,7 @@ extension SnapshotCommand {
             modified: UInt64
         ) throws -> Content {
             let bump: UInt64 = bump(sourceTimes: [store.appliedTime, modified])
-            if withoutUsers { store.forgetUsers() }
+            if withoutUsers { store.removeUsers() }
             let (id, revision): (String, Int64) = (Self.sourceID(of: store), store.revision)
             let sourceMembers: [ClusterMember] = store.members
             return Content(

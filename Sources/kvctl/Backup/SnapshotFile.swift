@@ -39,7 +39,7 @@ struct SnapshotFile {
         try input.read(0, Self.startByteCount, into: &start)
         if start.starts(with: Self.magic) {
             writer = .martlet(clusterID: start.integer(at: Self.clusterIDOffset))
-        } else if EtcdBackup.isLikely(start) {
+        } else if EtcdBackup.hasMagicNumber(start) {
             writer = .etcd
         } else {
             throw CommandFailure("\(input.name) is not a snapshot of Martlet or etcd")

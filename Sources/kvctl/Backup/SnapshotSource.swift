@@ -20,7 +20,7 @@ struct SnapshotSource {
         func fail(_ error: any Error) {
             if let failure {
                 let text: String = (failure as? CommandFailure)?.text ?? "\(failure)"
-                Output.complain("\(text); trying the next endpoint")
+                Output.printError("\(text); trying the next endpoint")
             }
             failure = error
         }
@@ -32,10 +32,10 @@ struct SnapshotSource {
             do {
                 let value: Value = try await download(index)
                 if let warning {
-                    Output.complain("warning: \(client.endpoints[index]): \(warning)")
+                    Output.printError("warning: \(client.endpoints[index]): \(warning)")
                 }
                 return value
-            } catch let error as KVClientError where error.mayPass && canRetry() {
+            } catch let error as KVClientError where error.isRetryable && canRetry() {
                 fail(error)
                 return nil
             }
@@ -48,14 +48,14 @@ struct SnapshotSource {
             do throws(KVClientError) {
                 status = try await client.status(at: index)
             } catch {
-                guard error.mayPass else { throw error }
+                guard error.isRetryable else { throw error }
                 fail(error)
                 continue
             }
             if let notice = status.fenceNotice { fences[status.header.clusterID] = notice }
             let objection: String? = await objection(at: index, status, fences)
             if let objection, !allowsFenced {
-                fail(refusal(index, objection))
+                fail(rejection(index, objection))
             } else if objection == nil, status.leader == 0 {
                 leaderless.append((index, status.header.clusterID))
             } else if let value = try await attempt(index, warning: objection) {
@@ -65,7 +65,7 @@ struct SnapshotSource {
         for (index, clusterID) in leaderless {
             let stale: String = "it has no leader, so the snapshot may lack recent writes"
             if let notice = fences[clusterID], !allowsFenced {
-                fail(refusal(index, notice))
+                fail(rejection(index, notice))
             } else if let value = try await attempt(index, warning: fences[clusterID] ?? stale) {
                 return value
             }
@@ -83,7 +83,7 @@ struct SnapshotSource {
         return (try? await client.checkHealth(at: index)) == nil ? notice : nil
     }
 
-    private func refusal(_ index: Int, _ notice: String) -> CommandFailure {
+    private func rejection(_ index: Int, _ notice: String) -> CommandFailure {
         CommandFailure(
             """
             \(client.endpoints[index]) was not saved, because it is not part of a cluster that \

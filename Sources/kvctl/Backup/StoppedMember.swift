@@ -25,7 +25,7 @@ enum StoppedMember {
         } catch {
             throw CommandFailure("\(error.cause); \(error.remedy)")
         }
-        var disk = UntouchedDisk(directory: directory)
+        var disk = ReadOnlyDisk(directory: directory)
         defer { disk.closeAll() }
         let recovered: RecoveredReplica
         let identity = try identity(in: directory, &disk)
@@ -44,7 +44,7 @@ enum StoppedMember {
     }
 
     private static func identity(
-        in directory: String, _ disk: inout UntouchedDisk
+        in directory: String, _ disk: inout ReadOnlyDisk
     ) throws(CommandFailure) -> DirectoryIdentity {
         let identity: DirectoryIdentity?
         do throws(LogError) {

@@ -33,7 +33,7 @@ struct EndpointCommand: AsyncParsableCommand {
                 """)
 
         @Option(help: "Retry for up to this duration until all servers are healthy.")
-        var wait: DurationText?
+        var wait: DurationArgument?
 
         @Flag(help: "Pass despite active alarms, as during a rolling restart to raise the quota.")
         var ignoreAlarms: Bool = false
@@ -57,7 +57,7 @@ struct EndpointCommand: AsyncParsableCommand {
                 Output.write(globals.printer.health(checks))
                 guard !isHealthy else { return }
                 for case .failure(let error) in checks.map(\.result) {
-                    Output.complain(error.description)
+                    Output.printError(error.description)
                 }
                 throw CommandFailure("unhealthy cluster")
             }
@@ -74,17 +74,17 @@ struct EndpointCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try await targets.client(globals)
-            var answers: [(endpoint: Endpoint, status: Etcd.StatusResponse)] = []
+            var responses: [(endpoint: Endpoint, status: Etcd.StatusResponse)] = []
             var failureCount = 0
             for (index, endpoint) in client.endpoints.enumerated() {
                 do throws(KVClientError) {
-                    answers.append((endpoint, try await client.status(at: index)))
+                    responses.append((endpoint, try await client.status(at: index)))
                 } catch {
                     failureCount += 1
-                    Output.complain(error.description)
+                    Output.printError(error.description)
                 }
             }
-            if !answers.isEmpty { Output.write(globals.printer.status(answers)) }
+            if !responses.isEmpty { Output.write(globals.printer.status(responses)) }
             guard failureCount == 0 else {
                 throw CommandFailure(
                     "\(failureCount) of \(client.endpoints.count) endpoints did not respond")

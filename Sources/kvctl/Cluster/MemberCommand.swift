@@ -84,7 +84,7 @@ struct MemberCommand: AsyncParsableCommand {
         }
 
         /// How long to poll the member list after a removal with an unknown outcome.
-        private static let patience = Duration.seconds(5)
+        private static let waitLimit = Duration.seconds(5)
         private static let pause = Duration.milliseconds(100)
 
         /// Removes a member. A member that removes itself can exit before it responds, so an
@@ -100,7 +100,7 @@ struct MemberCommand: AsyncParsableCommand {
                 failure = error
             }
             guard failure.kind == .outcomeUnknown else { throw failure }
-            let deadline = ContinuousClock.now + Self.patience
+            let deadline = ContinuousClock.now + Self.waitLimit
             while ContinuousClock.now < deadline {
                 if let now = try? await client.memberList(),
                     !now.members.contains(where: { $0.id == id })

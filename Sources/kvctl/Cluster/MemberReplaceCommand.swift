@@ -166,7 +166,7 @@ struct MemberReplacement {
     let peerURLs: [String]
 
     /// How long the addition is retried while the removal completes.
-    private static let patience = Duration.seconds(15)
+    private static let waitLimit = Duration.seconds(15)
     private static let pause = Duration.milliseconds(200)
 
     private var id: String { String(old.id, radix: 16) }
@@ -184,10 +184,10 @@ struct MemberReplacement {
     /// peer URLs.
     func run() async throws -> Etcd.MemberAddResponse {
         Output.note("if this is interrupted, resume with: \(resumeCommand)")
-        EndSignal.note()
+        DeferredSignal.startDeferring()
         if old.id != 0 { try await removeOld() }
         let added = try await addNew()
-        EndSignal.release()
+        DeferredSignal.release()
         return added
     }
 
@@ -209,7 +209,7 @@ struct MemberReplacement {
     }
 
     func addNew() async throws -> Etcd.MemberAddResponse {
-        let deadline = ContinuousClock.now + Self.patience
+        let deadline = ContinuousClock.now + Self.waitLimit
         while true {
             let failure: KVClientError
             do throws(KVClientError) {
@@ -260,7 +260,7 @@ struct NewMemberWait {
 
     private static let pause = Duration.milliseconds(200)
     /// How long a started member may be unreachable from this machine.
-    private static let patience = Duration.seconds(30)
+    private static let waitLimit = Duration.seconds(30)
 
     /// Returns when the member is a voter or, for a learner, when it has caught up.
     func run(_ client: KVClient) async throws {
@@ -280,7 +280,7 @@ struct NewMemberWait {
             guard let newcomer, let status = try? await newcomer.status(at: 0),
                 status.header.memberID == member.id
             else {
-                if let newcomer, ContinuousClock.now > lastSeen + Self.patience {
+                if let newcomer, ContinuousClock.now > lastSeen + Self.waitLimit {
                     throw CommandFailure(
                         """
                         \(name) was replaced and has started, but \(newcomer.endpoints[0]) is unreachable \

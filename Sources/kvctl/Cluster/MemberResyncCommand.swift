@@ -28,7 +28,7 @@ extension MemberCommand {
             let member = try MemberCommand.member(
                 named: name, in: try await client.memberList().members,
                 otherwise: "Nothing was changed")
-            guard try await isInDoubt(member, client) else {
+            guard try await hasCorruptionAlarm(member, client) else {
                 throw CommandFailure(
                     "\(name) has no CORRUPT alarm, so nothing was changed; see `kvctl alarm list`"
                 )
@@ -40,11 +40,11 @@ extension MemberCommand {
             var progress = ProgressLine()
             defer { progress.finish() }
             let endpoints = member.clientUrls.compactMap { try? Endpoint($0) }
-            while try await isInDoubt(member, client) {
+            while try await hasCorruptionAlarm(member, client) {
                 let itself = try globals.makeClient(endpoints: endpoints)
-                let answers = endpoints.isEmpty ? false : (try? await itself.status(at: 0)) != nil
+                let responses = endpoints.isEmpty ? false : (try? await itself.status(at: 0)) != nil
                 progress.show(
-                    answers
+                    responses
                         ? "\(name) is waiting for the leader's state"
                         : "\(name) does not respond; it is repaired when it starts")
                 try await Task.sleep(for: Self.pause)
@@ -53,7 +53,9 @@ extension MemberCommand {
             globals.writeIfJSON([("resynced", .unsigned(member.id))])
         }
 
-        private func isInDoubt(_ member: Etcd.Member, _ client: KVClient) async throws -> Bool {
+        private func hasCorruptionAlarm(_ member: Etcd.Member, _ client: KVClient) async throws
+            -> Bool
+        {
             try await client.alarms().alarms.contains {
                 $0.alarm == .corrupt && ($0.memberID == member.id || $0.memberID == 0)
             }

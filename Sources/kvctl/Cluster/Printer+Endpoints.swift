@@ -85,12 +85,12 @@ extension Printer {
         }
     }
 
-    func status(_ answers: [(endpoint: Endpoint, status: Etcd.StatusResponse)]) -> [UInt8] {
+    func status(_ responses: [(endpoint: Endpoint, status: Etcd.StatusResponse)]) -> [UInt8] {
         switch format {
-        case .json: return jsonLine(.array(answers.map { Self.json($0.endpoint, $0.status) }))
+        case .json: return jsonLine(.array(responses.map { Self.json($0.endpoint, $0.status) }))
         case .simple:
             var text = TextBuilder()
-            for (endpoint, status) in answers {
+            for (endpoint, status) in responses {
                 text.line(Array(statusRow(endpoint, status).joined(separator: ", ").utf8))
             }
             return text.bytes
@@ -100,7 +100,7 @@ extension Printer {
                 "RAFT INDEX", "RAFT APPLIED INDEX", "ERRORS", "IN USE", "QUOTA", "RELEASE",
                 "CLUSTER VERSION",
             ])
-            for (endpoint, status) in answers {
+            for (endpoint, status) in responses {
                 let quota =
                     switch status.dbSizeQuota {
                     case 0: "unknown"

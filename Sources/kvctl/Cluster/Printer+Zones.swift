@@ -21,7 +21,8 @@ extension Printer {
                     String(member.member.id, radix: 16), member.name,
                     topology.zone(of: member) ?? "-",
                     topology.priority(of: member).map(String.init) ?? "-",
-                    Self.role(of: member, topology) + (member.answer == nil ? ", unreachable" : ""),
+                    Self.role(of: member, topology)
+                        + (member.response == nil ? ", unreachable" : ""),
                 ] + times.map { $0.map(Topology.milliseconds) ?? "-" })
         }
         return Array(table.text.utf8)
@@ -46,7 +47,7 @@ extension Printer {
             ("zone", topology.zone(of: member).map(JSON.string)),
             ("leaderPriority", topology.priority(of: member).map(JSON.unsigned)),
             ("role", .string(role(of: member, topology))),
-            ("reachable", .bool(member.answer != nil)),
+            ("reachable", .bool(member.response != nil)),
             ("lagEntries", lag?.lagEntries.map(JSON.unsigned)),
             ("lagMicroseconds", lag?.lagMicroseconds.map(JSON.unsigned)),
             ("roundTrips", .array(roundTrips)),

@@ -11,17 +11,17 @@ struct Topology {
     /// The member that leads the latest term.
     var leader: MemberState? {
         cluster.members.filter(\.isLeader)
-            .max { $0.answer?.status.raftTerm ?? 0 < $1.answer?.status.raftTerm ?? 0 }
+            .max { $0.response?.status.raftTerm ?? 0 < $1.response?.status.raftTerm ?? 0 }
     }
 
     /// A member that is down has the zone that it last announced to its peers.
     func zone(of member: MemberState) -> String? {
-        if let answer = member.answer { return answer.report.zone }
+        if let response = member.response { return response.report.zone }
         return reports(on: member).map(\.zone).first { !$0.isEmpty }
     }
 
     func priority(of member: MemberState) -> UInt64? {
-        if let answer = member.answer { return answer.report.leaderPriority }
+        if let response = member.response { return response.report.leaderPriority }
         return reports(on: member).compactMap(\.leaderPriority).first
     }
 
@@ -50,6 +50,6 @@ struct Topology {
 extension MemberState {
     /// This member's report about a peer.
     func report(on other: MemberState) -> MemberDetails.Peer? {
-        answer?.report.peers.first { $0.id == other.member.id }
+        response?.report.peers.first { $0.id == other.member.id }
     }
 }

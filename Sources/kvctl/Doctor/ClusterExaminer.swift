@@ -18,16 +18,16 @@ struct ClusterExaminer: Sendable {
     /// The number of clock readings per member. The one with the lowest latency is used.
     private static let clockReadings = 3
 
-    private typealias Answers = [(endpoint: Endpoint, result: Result<Said, ClosedPort>)]
+    private typealias Responses = [(endpoint: Endpoint, result: Result<EndpointReport, ClosedPort>)]
 
     /// The responses of one endpoint.
-    private struct Said: Sendable {
-        var answer: MemberAnswer
+    private struct EndpointReport: Sendable {
+        var response: MemberResponse
         var members: [Etcd.Member]
         /// Its commit index at the first request.
         var committed: UInt64
 
-        var clusterID: UInt64 { answer.status.header.clusterID }
+        var clusterID: UInt64 { response.status.header.clusterID }
     }
 
     let endpoints: [Endpoint]
@@ -46,17 +46,18 @@ struct ClusterExaminer: Sendable {
     }
 
     func examine() async -> ClusterState {
-        var answers = await ask(endpoints)
-        let examined: ObservedCluster? = ObservedCluster.preferred(of: Self.clusters(answers))
+        var responses = await query(endpoints)
+        let examined: ObservedCluster? = ObservedCluster.preferred(of: Self.clusters(responses))
         let members: [Etcd.Member] = examined?.members ?? []
-        var known = Set(answers.map { Self.place($0.endpoint) })
+        var known = Set(responses.map { Self.address($0.endpoint) })
         let others = members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }
-            .filter { known.insert(Self.place($0)).inserted }
+            .filter { known.insert(Self.address($0)).inserted }
         async let peerPorts = dial(members.flatMap(\.peerUrls))
-        answers += await ask(others)
-        await waitUntilApplied(&answers)
-        var state = Self.state(members, answers, closedPeerURLs: await peerPorts, given: endpoints)
-        let clusters: [ObservedCluster] = Self.clusters(answers)
+        responses += await query(others)
+        await waitUntilApplied(&responses)
+        var state = Self.state(
+            members, responses, closedPeerURLs: await peerPorts, given: endpoints)
+        let clusters: [ObservedCluster] = Self.clusters(responses)
         if let own = clusters.first(where: { $0.id == examined?.id }) {
             state.examined = own
             state.relatedClusters = clusters.filter { $0.id != own.id && $0.overlaps(own) }
@@ -64,18 +65,18 @@ struct ClusterExaminer: Sendable {
         return state
     }
 
-    private static func place(_ endpoint: Endpoint) -> String {
+    private static func address(_ endpoint: Endpoint) -> String {
         "\(endpoint.host) \(endpoint.port)"
     }
 
     // MARK: - Requests
 
-    private func ask(_ endpoints: [Endpoint]) async -> Answers {
-        await withTaskGroup(of: (Int, Result<Said, ClosedPort>).self) { group in
+    private func query(_ endpoints: [Endpoint]) async -> Responses {
+        await withTaskGroup(of: (Int, Result<EndpointReport, ClosedPort>).self) { group in
             for (index, endpoint) in endpoints.enumerated() {
-                group.addTask { (index, await ask(endpoint)) }
+                group.addTask { (index, await query(endpoint)) }
             }
-            var results: [(Int, Result<Said, ClosedPort>)] = []
+            var results: [(Int, Result<EndpointReport, ClosedPort>)] = []
             for await result in group { results.append(result) }
             return results.sorted { $0.0 < $1.0 }.map { (endpoints[$0.0], $0.1) }
         }
@@ -89,12 +90,12 @@ struct ClusterExaminer: Sendable {
             eventLoops: eventLoops)
     }
 
-    private func ask(_ endpoint: Endpoint) async -> Result<Said, ClosedPort> {
+    private func query(_ endpoint: Endpoint) async -> Result<EndpointReport, ClosedPort> {
         let client = client(endpoint)
-        let result: Result<Said, ClosedPort>
+        let result: Result<EndpointReport, ClosedPort>
         let started = ContinuousClock.now
         do throws(KVClientError) {
-            result = .success(try await ask(client))
+            result = .success(try await query(client))
         } catch {
             result = .failure(await explain(error, at: endpoint, after: .now - started))
         }
@@ -133,38 +134,40 @@ struct ClusterExaminer: Sendable {
             .contains(error.kind)
     }
 
-    private func ask(_ client: KVClient) async throws(KVClientError) -> Said {
+    private func query(_ client: KVClient) async throws(KVClientError) -> EndpointReport {
         // The first request includes connecting, so its latency is useless for a clock reading.
         let first = try await client.status(at: 0)
-        var answer = MemberAnswer(status: first, report: first.report)
+        var response = MemberResponse(status: first, report: first.report)
         for _ in 0..<Self.clockReadings {
-            let asked = Self.wallClock()
+            let requestTime = Self.wallClock()
             let started = ContinuousClock.now
-            answer.status = try await client.status(at: 0)
+            response.status = try await client.status(at: 0)
             let took = ContinuousClock.now - started
-            answer.report = answer.status.report
-            guard let told = answer.report.wallClockMicroseconds else { break }
-            let reading = ClockReading(told: told, asked: asked, took: took)
-            if reading.errorMicroseconds < answer.clock?.errorMicroseconds ?? .max {
-                answer.clock = reading
+            response.report = response.status.report
+            guard let reported = response.report.wallClockMicroseconds else { break }
+            let reading = ClockReading(
+                memberTime: reported, requestTime: requestTime, latency: took)
+            if reading.errorMicroseconds < response.clock?.errorMicroseconds ?? .max {
+                response.clock = reading
             }
         }
         // A Martlet member lists the members from its own state; etcd needs a leader for this.
         let members = try? await client.memberList(linearizable: false).members
-        if answer.status.leader == 0 {
-            answer.readFailure = "it has no leader"
+        if response.status.leader == 0 {
+            response.readFailure = "it has no leader"
         } else {
             do throws(KVClientError) {
                 _ = try await client.checkHealth(at: 0)
             } catch {
                 guard !Self.isLoginFailure(error) else { throw error }
-                answer.readFailure = error.cause
+                response.readFailure = error.cause
             }
         }
-        if answer.readFailure == nil || answer.report.version != nil {
-            answer.alarms = try? await client.alarms().alarms
+        if response.readFailure == nil || response.report.version != nil {
+            response.alarms = try? await client.alarms().alarms
         }
-        return Said(answer: answer, members: members ?? [], committed: first.raftIndex)
+        return EndpointReport(
+            response: response, members: members ?? [], committed: first.raftIndex)
     }
 
     private static func wallClock() -> UInt64 {
@@ -175,25 +178,28 @@ struct ClusterExaminer: Sendable {
 
     /// Gives each member time to apply the highest commit index seen. Comparing applied indexes
     /// directly would report lag whenever there is load.
-    private func waitUntilApplied(_ answers: inout Answers) async {
+    private func waitUntilApplied(_ responses: inout Responses) async {
         let commitIndexes: [UInt64: UInt64] = Dictionary(
-            answers.compactMap { try? $0.result.get() }.map { ($0.clusterID, $0.committed) },
+            responses.compactMap { try? $0.result.get() }.map { ($0.clusterID, $0.committed) },
             uniquingKeysWith: max)
-        for (index, (endpoint, result)) in answers.enumerated() {
-            guard case .success(var said) = result, let committed = commitIndexes[said.clusterID],
-                said.answer.status.raftAppliedIndex < committed
+        for (index, (endpoint, result)) in responses.enumerated() {
+            guard case .success(var report) = result,
+                let committed = commitIndexes[report.clusterID],
+                report.response.status.raftAppliedIndex < committed
             else { continue }
             let client = client(endpoint)
             let deadline = ContinuousClock.now + Self.catchUpWait
-            while said.answer.status.raftAppliedIndex < committed, ContinuousClock.now < deadline {
+            while report.response.status.raftAppliedIndex < committed,
+                ContinuousClock.now < deadline
+            {
                 try? await Task.sleep(for: Self.catchUpPause)
                 guard let status = try? await client.status(at: 0) else { break }
-                said.answer.status = status
+                report.response.status = status
             }
             await client.shutdown()
-            let applied = said.answer.status.raftAppliedIndex
-            said.answer.missingEntries = committed - min(applied, committed)
-            answers[index].result = .success(said)
+            let applied = report.response.status.raftAppliedIndex
+            report.response.missingEntries = committed - min(applied, committed)
+            responses[index].result = .success(report)
         }
     }
 
@@ -237,57 +243,60 @@ struct ClusterExaminer: Sendable {
     // MARK: - Matching responses to members
 
     /// The responses by cluster, in the order of the endpoints.
-    private static func clusters(_ answers: Answers) -> [ObservedCluster] {
+    private static func clusters(_ answers: Responses) -> [ObservedCluster] {
         var seen: Set<[UInt64]> = []
-        let responses: [(endpoint: Endpoint, said: Said)] = answers.compactMap { endpoint, result in
-            guard case .success(let said) = result,
-                seen.insert([said.clusterID, said.answer.status.header.memberID]).inserted
+        let responses: [(endpoint: Endpoint, said: EndpointReport)] = answers.compactMap {
+            endpoint, result in
+            guard case .success(let report) = result,
+                seen.insert([report.clusterID, report.response.status.header.memberID]).inserted
             else { return nil }
-            return (endpoint, said)
+            return (endpoint, report)
         }
         var ids: Set<UInt64> = []
         return responses.map(\.said.clusterID).filter { ids.insert($0).inserted }.map { id in
             let own = responses.filter { $0.said.clusterID == id }
-            let newest: Said? = own.map(\.said).filter { !$0.members.isEmpty }
-                .max { $0.answer.status.raftAppliedIndex < $1.answer.status.raftAppliedIndex }
+            let newest: EndpointReport? = own.map(\.said).filter { !$0.members.isEmpty }
+                .max { $0.response.status.raftAppliedIndex < $1.response.status.raftAppliedIndex }
             // Without a member list, identify the responding members by ID and endpoint.
             let members: [Etcd.Member] =
                 newest?.members
-                ?? own.map { endpoint, said in
+                ?? own.map { endpoint, report in
                     var member = Etcd.Member()
-                    member.id = said.answer.status.header.memberID
+                    member.id = report.response.status.header.memberID
                     member.clientUrls = [endpoint.description]
                     return member
                 }
             return ObservedCluster(
-                id: id, members: members, responders: own.map { ($0.endpoint, $0.said.answer) })
+                id: id, members: members, responders: own.map { ($0.endpoint, $0.said.response) })
         }
     }
 
     private static func state(
-        _ members: [Etcd.Member], _ answers: Answers, closedPeerURLs: [ClosedPort],
+        _ members: [Etcd.Member], _ responses: Responses, closedPeerURLs: [ClosedPort],
         given: [Endpoint]
     ) -> ClusterState {
         var state = ClusterState()
         let ids = Set(members.map(\.id))
         for member in members {
             var found = MemberState(member: member)
-            found.answer =
-                answers.compactMap { try? $0.result.get().answer }
+            found.response =
+                responses.compactMap { try? $0.result.get().response }
                 .first { $0.status.header.memberID == member.id }
             found.closedPeerURLs = member.peerUrls.compactMap { url in
                 closedPeerURLs.first { $0.url == url }
             }
             for url in member.clientUrls {
                 guard let endpoint = try? Endpoint(url),
-                    let answer = answers.first(where: { place($0.endpoint) == place(endpoint) })
+                    let response = responses.first(where: {
+                        address($0.endpoint) == address(endpoint)
+                    })
                 else { continue }
-                switch answer.result {
+                switch response.result {
                 case .failure(var port):
                     port.url = url
                     found.closedClientURLs.append(port)
-                case .success(let said) where said.answer.status.header.memberID != member.id:
-                    let other = String(said.answer.status.header.memberID, radix: 16)
+                case .success(let report) where report.response.status.header.memberID != member.id:
+                    let other = String(report.response.status.header.memberID, radix: 16)
                     found.closedClientURLs.append(
                         ClosedPort(
                             url: url, cause: "member \(other) responds there",
@@ -298,12 +307,13 @@ struct ClusterExaminer: Sendable {
             }
             state.members.append(found)
         }
-        let listed = Set(members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }.map(place))
-        for (endpoint, result) in answers.prefix(given.count) {
+        let listed = Set(
+            members.flatMap(\.clientUrls).compactMap { try? Endpoint($0) }.map(address))
+        for (endpoint, result) in responses.prefix(given.count) {
             switch result {
-            case .failure(let port) where !listed.contains(place(endpoint)):
+            case .failure(let port) where !listed.contains(address(endpoint)):
                 state.strayEndpoints.append(port)
-            case .success(let said) where !ids.contains(said.answer.status.header.memberID):
+            case .success(let report) where !ids.contains(report.response.status.header.memberID):
                 state.strayEndpoints.append(
                     ClosedPort(url: endpoint.description, cause: "another cluster responds there"))
             case .failure, .success: break

@@ -18,7 +18,7 @@ struct ClusterState: Sendable {
 /// A member, and its response if it is reachable.
 struct MemberState: Sendable {
     var member: Etcd.Member
-    var answer: MemberAnswer?
+    var response: MemberResponse?
     /// Its client URLs at which it is not reachable from this machine.
     var closedClientURLs: [ClosedPort] = []
     /// Its peer URLs that do not accept connections from this machine.
@@ -45,7 +45,7 @@ struct ClosedPort: Equatable, Error {
 }
 
 /// The status that a member returned.
-struct MemberAnswer: Sendable {
+struct MemberResponse: Sendable {
     var status: Etcd.StatusResponse
     /// Martlet's extensions to the status.
     var report: MemberDetails
@@ -63,7 +63,7 @@ struct MemberAnswer: Sendable {
 /// A member's clock, compared with the local one.
 struct ClockReading: Equatable, Sendable {
     /// How far it is ahead of the local clock.
-    var leadMicroseconds: Int64
+    var offsetMicroseconds: Int64
     /// The uncertainty, which is half of the request's latency.
     var errorMicroseconds: Int64
 
@@ -71,9 +71,9 @@ struct ClockReading: Equatable, Sendable {
     ///   - memberTime: the member's clock, in microseconds.
     ///   - requestTime: the local clock when the request was sent.
     ///   - latency: the duration of the request.
-    init(told: UInt64, asked: UInt64, took: Duration) {
-        let half = TimeParts.nanoseconds(took) / 2_000
-        leadMicroseconds = Int64(clamping: told) - Int64(clamping: asked) - half
+    init(memberTime: UInt64, requestTime: UInt64, latency: Duration) {
+        let half = TimeParts.nanoseconds(latency) / 2_000
+        offsetMicroseconds = Int64(clamping: memberTime) - Int64(clamping: requestTime) - half
         errorMicroseconds = half
     }
 }

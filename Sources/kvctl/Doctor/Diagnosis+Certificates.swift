@@ -7,11 +7,11 @@ extension Diagnosis {
     /// Certificates that expire soon. Empty for a cluster without certificates.
     var certificates: [Finding] {
         func date(_ seconds: UInt64) -> String { TimeText.text(min(seconds, 1 << 40) * 1_000) }
-        guard let first = present.compactMap(\.answer.report.certificateNotAfter).min() else {
+        guard let first = responding.compactMap(\.response.report.certificateNotAfter).min() else {
             return []
         }
-        let wrong = present.compactMap { member, answer -> Finding? in
-            let report = answer.report
+        let wrong = responding.compactMap { member, response -> Finding? in
+            let report = response.report
             let now = report.wallClockMicroseconds.map { $0 / 1_000_000 } ?? TimeText.now / 1_000
             guard let end = report.certificateNotAfter, end < now + Self.renewalSeconds else {
                 return nil
@@ -24,7 +24,7 @@ extension Diagnosis {
                     Remedy("kvctl doctor", if: "after replacing the file; no restart is needed")
                 ])
         }
-        let silent = present.filter { $0.answer.report.certificateNotAfter == nil }
+        let silent = responding.filter { $0.response.report.certificateNotAfter == nil }
         return summary(
             .tls, wrong, silent: silent.map(\.state),
             "the first certificate expires on \(date(first))")

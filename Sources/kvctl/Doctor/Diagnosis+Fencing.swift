@@ -10,7 +10,7 @@ extension Diagnosis {
     /// Whether a restore with `--fence` has replaced the examined cluster. Its members must then be
     /// neither started nor replaced, so the other checks have no useful advice.
     var isSuperseded: Bool {
-        fencingSuccessor != nil || present.contains { $0.answer.status.fenceNotice != nil }
+        fencingSuccessor != nil || responding.contains { $0.response.status.fenceNotice != nil }
     }
 
     private var fencingSuccessor: ObservedCluster? {
@@ -24,8 +24,8 @@ extension Diagnosis {
         let cause: String =
             successor.map { "\(Self.name($0)) at \($0.url), which was restored" }
             ?? "a restored cluster"
-        return present.map { member, answer in
-            if let notice = answer.status.fenceNotice {
+        return responding.map { member, response in
+            if let notice = response.status.fenceNotice {
                 return Finding(
                     check: .fencing, verdict: .wrong, member: member.name, text: notice,
                     remedies: doctor)
@@ -112,9 +112,9 @@ extension Diagnosis {
     /// The members of the source cluster that a restored cluster has not fenced yet.
     var fencing: [Finding] {
         var seen: Set<String> = []
-        return present.flatMap { member, answer in
-            answer.report.unfencedMembers.filter { seen.insert($0.peerURL).inserted }.map {
-                unconfirmedFence(of: $0, by: member, directory: answer.report.dataDirectory)
+        return responding.flatMap { member, response in
+            response.report.unfencedMembers.filter { seen.insert($0.peerURL).inserted }.map {
+                unconfirmedFence(of: $0, by: member, directory: response.report.dataDirectory)
             }
         }
     }

@@ -8,17 +8,17 @@ extension Diagnosis {
     /// Clients notice syncs slower than this. etcd warns at the same threshold.
     static let slowSyncMicroseconds: UInt64 = 100_000
     /// The disk space that the next log segments need, regardless of the data size.
-    static let logRoomBytes: UInt64 = 128 << 20
+    static let logSpaceBytes: UInt64 = 128 << 20
     /// A larger clock skew makes timestamps of different members hard to compare. Correctness does
     /// not depend on clocks.
     static let clockToleranceMicroseconds: Int64 = 1_000_000
     /// The percentage of the client file descriptor limit at which the check fails.
-    static let crowdedPercent: UInt64 = 80
+    static let fileWarningPercent: UInt64 = 80
 
     // MARK: - The store
 
-    private var newest: MemberAnswer? {
-        present.map(\.answer).max { $0.status.raftAppliedIndex < $1.status.raftAppliedIndex }
+    private var newest: MemberResponse? {
+        responding.map(\.response).max { $0.status.raftAppliedIndex < $1.status.raftAppliedIndex }
     }
 
     var space: Finding {
@@ -46,10 +46,10 @@ extension Diagnosis {
     }
 
     var alarms: [Finding] {
-        let told = present.compactMap(\.answer.alarms)
-        guard !told.isEmpty else { return [unknown(.alarms, "no member reports its alarms")] }
+        let reported = responding.compactMap(\.response.alarms)
+        guard !reported.isEmpty else { return [unknown(.alarms, "no member reports its alarms")] }
         var found: [Finding] = []
-        for alarm in told.joined() {
+        for alarm in reported.joined() {
             let member = cluster.members.first { $0.member.id == alarm.memberID }
             let finding = finding(alarm.alarm, member)
             if !found.contains(finding) { found.append(finding) }
@@ -94,15 +94,16 @@ extension Diagnosis {
 
     var disks: [Finding] {
         var wrong: [Finding] = []
-        for (member, answer) in present {
-            if answer.report.isDiskStalled {
+        for (member, response) in responding {
+            if response.report.isDiskStalled {
                 wrong.append(stalledDisk(of: member))
-            } else if let sync = answer.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds {
+            } else if let sync = response.report.syncMicroseconds, sync >= Self.slowSyncMicroseconds
+            {
                 wrong.append(slowDisk(of: member, sync))
             }
-            let needed = Self.logRoomBytes + UInt64(max(answer.status.dbSize, 0))
-            if let free = answer.report.freeDiskBytes, free < needed {
-                let directory = (answer.report.dataDirectory ?? ".").shellQuoted
+            let needed = Self.logSpaceBytes + UInt64(max(response.status.dbSize, 0))
+            if let free = response.report.freeDiskBytes, free < needed {
+                let directory = (response.report.dataDirectory ?? ".").shellQuoted
                 wrong.append(
                     Finding(
                         check: .disks, verdict: .wrong, member: member.name,
@@ -118,8 +119,8 @@ extension Diagnosis {
                         ]))
             }
         }
-        let silent = present.filter { $0.answer.report.freeDiskBytes == nil }.map(\.state)
-        let slowest = present.compactMap(\.answer.report.syncMicroseconds).max()
+        let silent = responding.filter { $0.response.report.freeDiskBytes == nil }.map(\.state)
+        let slowest = responding.compactMap(\.response.report.syncMicroseconds).max()
         let text = slowest.map { "sync latency is at most \(Self.time($0))" }
         return summary(
             .disks, wrong, silent: silent,
@@ -153,10 +154,10 @@ extension Diagnosis {
                 if: "shows the other processes that use the disk")
         ]
         // A commit waits for the leader's disk and the fastest follower's.
-        let successor = present.first { other, answer in
+        let successor = responding.first { other, response in
             other.member.id != member.member.id && !other.member.isLearner
-                && answer.readFailure == nil && !answer.report.isDiskStalled
-                && answer.report.syncMicroseconds ?? 0 < Self.slowSyncMicroseconds
+                && response.readFailure == nil && !response.report.isDiskStalled
+                && response.report.syncMicroseconds ?? 0 < Self.slowSyncMicroseconds
         }
         if member.isLeader, let successor {
             let id = String(successor.state.member.id, radix: 16)
@@ -170,13 +171,13 @@ extension Diagnosis {
     }
 
     var memory: [Finding] {
-        let wrong = present.compactMap { member, answer -> Finding? in
-            guard let limit = answer.report.memoryLimitBytes,
-                let budget = answer.report.memoryBudgetBytes,
-                let quota = SpaceReport(answer.status).quotaBytes, quota > budget
+        let wrong = responding.compactMap { member, response -> Finding? in
+            guard let limit = response.report.memoryLimitBytes,
+                let budget = response.report.memoryBudgetBytes,
+                let quota = SpaceReport(response.status).quotaBytes, quota > budget
             else { return nil }
             // The member has subtracted this from `budget`. Older releases have no such setting.
-            let clients: String? = answer.report.clientMemoryLimitBytes.map {
+            let clients: String? = response.report.clientMemoryLimitBytes.map {
                 " beside the client memory budget of \(Printer.size(Int64(clamping: $0)))"
             }
             let change: String =
@@ -197,19 +198,21 @@ extension Diagnosis {
         }
         return summary(
             .memory, wrong,
-            silent: present.filter { $0.answer.report.memoryLimitBytes == nil }.map(\.state),
+            silent: responding.filter { $0.response.report.memoryLimitBytes == nil }.map(\.state),
             "no quota exceeds a memory limit")
     }
 
     var clocks: [Finding] {
-        let readings = present.compactMap { member, answer in answer.clock.map { (member, $0) } }
+        let readings = responding.compactMap { member, response in
+            response.clock.map { (member, $0) }
+        }
         // Trust the median. With an even number of members, the local clock (offset 0) breaks the
         // tie.
-        var leads = readings.map(\.1.leadMicroseconds)
+        var leads = readings.map(\.1.offsetMicroseconds)
         if leads.count % 2 == 0 { leads.append(0) }
         let right = leads.sorted()[leads.count / 2]
         let wrong = readings.compactMap { member, reading -> Finding? in
-            let lead = reading.leadMicroseconds - right
+            let lead = reading.offsetMicroseconds - right
             guard abs(lead) > Self.clockToleranceMicroseconds + reading.errorMicroseconds else {
                 return nil
             }
@@ -220,15 +223,15 @@ extension Diagnosis {
                 remedies: [Remedy("sudo timedatectl set-ntp true", on: member.host)])
         }
         return summary(
-            .clocks, wrong, silent: present.filter { $0.answer.clock == nil }.map(\.state),
+            .clocks, wrong, silent: responding.filter { $0.response.clock == nil }.map(\.state),
             "all clocks are in sync")
     }
 
     var files: [Finding] {
-        let wrong = present.compactMap { member, answer -> Finding? in
-            let report = answer.report
+        let wrong = responding.compactMap { member, response -> Finding? in
+            let report = response.report
             guard let open = report.openFiles, let most = report.clientFileLimit,
-                let limit = report.openFileLimit, open * 100 >= most * Self.crowdedPercent
+                let limit = report.openFileLimit, open * 100 >= most * Self.fileWarningPercent
             else { return nil }
             let settings = "/etc/systemd/system/martlet.service.d"
             return Finding(
@@ -245,7 +248,7 @@ extension Diagnosis {
         }
         return summary(
             .files, wrong,
-            silent: present.filter { $0.answer.report.openFiles == nil }.map(\.state),
+            silent: responding.filter { $0.response.report.openFiles == nil }.map(\.state),
             "all members are well below their open file limit")
     }
 

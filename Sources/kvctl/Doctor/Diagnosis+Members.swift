@@ -4,7 +4,7 @@ import Settings
 
 /// Members that are stopped, partitioned, starting, or that reject this client.
 extension Diagnosis {
-    var nobodyAnswers: Finding {
+    var noEndpointResponds: Finding {
         let ports: [ClosedPort] = cluster.strayEndpoints
         var remedies: [Remedy] = []
         for port in ports {
@@ -23,13 +23,13 @@ extension Diagnosis {
 
     var members: [Finding] {
         let wrong: [Finding] = cluster.members.compactMap { member in
-            member.answer.map { impairment(of: member, $0) } ?? absence(of: member)
+            member.response.map { impairment(of: member, $0) } ?? absence(of: member)
         }
         return wrong.isEmpty ? [ok(.members, "all members respond")] : wrong
     }
 
     /// The remedies for a member that does not respond.
-    func revival(of member: MemberState) -> [Remedy] {
+    func recoveryRemedies(of member: MemberState) -> [Remedy] {
         let obstacle = member.closedClientURLs.map(\.obstacle).max() ?? .noConnection
         // A frozen or waiting process still has its peer port open.
         let isRunning: Bool = member.closedPeerURLs.isEmpty
@@ -78,7 +78,7 @@ extension Diagnosis {
     private func absence(of member: MemberState) -> Finding {
         var finding = Finding(
             check: .members, verdict: .wrong, member: member.name, text: "",
-            remedies: revival(of: member))
+            remedies: recoveryRemedies(of: member))
         let isPeerPortOpen: Bool = member.closedPeerURLs.isEmpty
         let causes: String = Self.causes(member.closedClientURLs)
         if member.member.clientUrls.isEmpty, isPeerPortOpen {
@@ -111,17 +111,19 @@ extension Diagnosis {
     }
 
     /// A member that responds, but could not take the place of a failed one in the quorum.
-    private func impairment(of member: MemberState, _ answer: MemberAnswer) -> Finding? {
+    private func impairment(of member: MemberState, _ response: MemberResponse) -> Finding? {
         // Other checks report these, with their own remedies.
-        let isCorrupt: Bool = present.contains {
-            $0.answer.alarms?.contains { $0.alarm == .corrupt && $0.memberID == member.member.id }
+        let isCorrupt: Bool = responding.contains {
+            $0.response.alarms?.contains { $0.alarm == .corrupt && $0.memberID == member.member.id }
                 == true
         }
-        guard isServing, !isCorrupt, answer.status.restoreNotices.isEmpty,
-            !answer.report.isDiskStalled
+        guard isServing, !isCorrupt, response.status.restoreNotices.isEmpty,
+            !response.report.isDiskStalled
         else { return nil }
         // etcd's learners never serve linearizable reads.
-        if let failure = answer.readFailure, !member.member.isLearner || answer.status.leader == 0 {
+        if let failure = response.readFailure,
+            !member.member.isLearner || response.status.leader == 0
+        {
             let urls: String = member.member.peerUrls.joined(separator: ",")
             return Finding(
                 check: .members, verdict: .wrong, member: member.name,
@@ -130,7 +132,7 @@ extension Diagnosis {
                     firewall and peer certificates between \(urls) and the other members
                     """, remedies: [Remedy(Self.logCommand, on: member.host)])
         }
-        guard answer.status.isLearner, !member.member.isLearner else { return nil }
+        guard response.status.isLearner, !member.member.isLearner else { return nil }
         return Finding(
             check: .members, verdict: .wrong, member: member.name,
             text: "is catching up, and does not vote yet",

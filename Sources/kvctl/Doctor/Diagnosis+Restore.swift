@@ -4,8 +4,8 @@ extension Diagnosis {
     /// Conflicts between restored members, and restores that wait for a majority. The members
     /// supply the cause and remedy.
     var restore: [Finding] {
-        present.flatMap { member, answer in
-            answer.status.restoreNotices.map {
+        responding.flatMap { member, response in
+            response.status.restoreNotices.map {
                 Finding(check: .quorum, verdict: .wrong, member: member.name, text: $0)
             }
         }

@@ -5,7 +5,7 @@ import Settings
 /// Users with an empty password.
 extension Diagnosis {
     var users: [Finding] {
-        let reports = present.compactMap(\.answer.report.emptyPasswordUsers)
+        let reports = responding.compactMap(\.response.report.emptyPasswordUsers)
         guard !reports.isEmpty else {
             let text =
                 "no member has reported on empty passwords; they report only to root, after a scan"

@@ -4,10 +4,12 @@ extension Diagnosis {
     /// The members that run an older release than others, or serve an older version of the etcd API.
     var versions: [Finding] {
         // Every member reports its API version, but etcd and the first release report no release.
-        let releases: [(MemberState, String)] = present.compactMap { member, answer in
-            answer.report.version.map { (member, $0) }
+        let releases: [(MemberState, String)] = responding.compactMap { member, response in
+            response.report.version.map { (member, $0) }
         }
-        let served: [(MemberState, String)] = present.map { ($0.state, $0.answer.status.version) }
+        let served: [(MemberState, String)] = responding.map {
+            ($0.state, $0.response.status.version)
+        }
         for (versions, isRelease) in [(releases, true), (served, false)] {
             guard let newest: String = versions.map(\.1).max(by: Self.isOlder) else { continue }
             let outdated: [(MemberState, String)] = versions.filter { Self.isOlder($0.1, newest) }
@@ -28,22 +30,24 @@ extension Diagnosis {
             }
         }
         return summary(
-            .versions, [], silent: present.filter { $0.answer.report.version == nil }.map(\.state),
+            .versions, [],
+            silent: responding.filter { $0.response.report.version == nil }.map(\.state),
             builds + clusterVersionSuffix)
     }
 
     /// Names the common release, or each member's if they were built from different commits.
     private var builds: String {
-        let releases: [String] = present.map { $0.answer.report.release ?? "unknown" }
+        let releases: [String] = responding.map { $0.response.report.release ?? "unknown" }
         guard Set(releases).count > 1 else {
             return "all members run release \(releases.first ?? "unknown")"
         }
-        return zip(present, releases).map { "\($0.state.name) runs \($1)" }.joined(separator: ", ")
+        return zip(responding, releases).map { "\($0.state.name) runs \($1)" }.joined(
+            separator: ", ")
     }
 
     /// The highest reported value is the current one, because the cluster version never decreases.
     private var clusterVersionSuffix: String {
-        present.compactMap { $0.answer.report.clusterVersion }.max()
+        responding.compactMap { $0.response.report.clusterVersion }.max()
             .map { "; the cluster version is \($0)" } ?? ""
     }
 

@@ -54,7 +54,7 @@ extension Diagnosis {
 
     private var distantLeader: [Finding] {
         let distances: [(voter: MemberState, microseconds: UInt64)] =
-            topology.voters.filter { $0.answer != nil }.compactMap { voter in
+            topology.voters.filter { $0.response != nil }.compactMap { voter in
                 topology.majorityMicroseconds(of: voter).map { (voter, $0) }
             }
         guard let leader = topology.leader, let own = topology.majorityMicroseconds(of: leader),
@@ -62,7 +62,7 @@ extension Diagnosis {
             own / 2 > best.microseconds, own - 2 * best.microseconds > Self.farMarginMicroseconds
         else { return [] }
         let hold: String =
-            leader.answer?.report.leaderHoldSeconds.map {
+            leader.response?.report.leaderHoldSeconds.map {
                 "; move-leader holds it for \($0) s more"
             }
             ?? ""

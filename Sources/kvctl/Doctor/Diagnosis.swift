@@ -8,7 +8,7 @@ struct Diagnosis {
     let cluster: ClusterState
 
     var findings: [Finding] {
-        guard !cluster.members.isEmpty else { return [nobodyAnswers] }
+        guard !cluster.members.isEmpty else { return [noEndpointResponds] }
         guard !isSuperseded else { return superseded }
         guard splits.isEmpty else { return restore + splits }
         guard fencedSources.isEmpty else { return findings(.quorum) + fencedSources + fencing }
@@ -40,13 +40,13 @@ struct Diagnosis {
     private var quorum: Finding {
         let voters = cluster.members.filter { !$0.member.isLearner }
         let needed = voters.count / 2 + 1
-        let present = voters.filter { $0.answer != nil }
+        let present = voters.filter { $0.response != nil }
         let count = "\(present.count) of \(voters.count) voters respond"
         if isServing {
             let leader =
                 cluster.members.first { $0.isLeader }.map { ", \($0.name) is the leader" } ?? ""
             let healthy: Int = present.count {
-                $0.answer?.readFailure == nil && $0.answer?.status.isLearner == false
+                $0.response?.readFailure == nil && $0.response?.status.isLearner == false
             }
             let spare = max(healthy - needed, 0)
             return Finding(
@@ -59,7 +59,7 @@ struct Diagnosis {
             return Finding(
                 check: .quorum, verdict: .wrong,
                 text: "\(count), but the quorum is \(needed): writes are unavailable",
-                remedies: voters.filter { $0.answer == nil }.flatMap(revival) + [
+                remedies: voters.filter { $0.response == nil }.flatMap(recoveryRemedies) + [
                     Remedy(
                         "kvctl snapshot restore --help",
                         if:
@@ -67,7 +67,7 @@ struct Diagnosis {
                     )
                 ])
         }
-        let causes = Set(present.compactMap { $0.answer?.readFailure }).sorted()
+        let causes = Set(present.compactMap { $0.response?.readFailure }).sorted()
         return Finding(
             check: .quorum, verdict: .wrong,
             text: """
@@ -79,7 +79,7 @@ struct Diagnosis {
     }
 
     /// Whether any member serves linearizable reads.
-    var isServing: Bool { present.contains { $0.answer.readFailure == nil } }
+    var isServing: Bool { responding.contains { $0.response.readFailure == nil } }
 
     /// Checks the ports of responding members. A member that is down is reported by `members`.
     private var ports: [Finding] {
@@ -90,7 +90,7 @@ struct Diagnosis {
                 remedies: [Remedy("kvctl doctor --endpoints \(knownEndpoints)")])
         }
         for member in cluster.members {
-            guard let answer = member.answer else { continue }
+            guard let response = member.response else { continue }
             for port in member.closedClientURLs {
                 found.append(
                     Finding(
@@ -110,7 +110,7 @@ struct Diagnosis {
             }
             // If the member is up to date, its peers can reach the port even though this machine
             // cannot.
-            let keepsUp = answer.status.leader != 0 && answer.missingEntries == 0
+            let keepsUp = response.status.leader != 0 && response.missingEntries == 0
             for port in member.closedPeerURLs { found.append(closed(port, of: member, keepsUp)) }
         }
         return found.isEmpty ? [ok(.ports, "all client and peer ports are open")] : found
@@ -138,14 +138,14 @@ struct Diagnosis {
     }
 
     private var knownEndpoints: String {
-        let urls = cluster.members.filter { $0.answer != nil }.flatMap(\.member.clientUrls)
+        let urls = cluster.members.filter { $0.response != nil }.flatMap(\.member.clientUrls)
         return urls.joined(separator: ",")
     }
 
     private var progress: [Finding] {
         let wrong = cluster.members.compactMap { member -> Finding? in
-            guard let missing = member.answer?.missingEntries, missing > 0 else { return nil }
-            guard member.answer?.report.isDiskStalled != true else {
+            guard let missing = member.response?.missingEntries, missing > 0 else { return nil }
+            guard member.response?.report.isDiskStalled != true else {
                 return Finding(
                     check: .progress, verdict: .wrong, member: member.name,
                     text: "lags by \(missing) entries, because its disk has stalled")
@@ -174,9 +174,9 @@ struct Diagnosis {
     /// Returns the problems, or else "unknown" if some members do not report the data, or else
     /// "ok".
     func summary(
-        _ check: Finding.Check, _ wrong: [Finding], silent: [MemberState], _ text: String
+        _ check: Finding.Check, _ problems: [Finding], silent: [MemberState], _ text: String
     ) -> [Finding] {
-        if !wrong.isEmpty { return wrong }
+        if !problems.isEmpty { return problems }
         guard silent.isEmpty else {
             let names = silent.map(\.name).joined(separator: ", ")
             return [Finding(check: check, verdict: .unknown, text: "not reported by \(names)")]
@@ -185,8 +185,8 @@ struct Diagnosis {
     }
 
     /// The members that respond.
-    var present: [(state: MemberState, answer: MemberAnswer)] {
-        cluster.members.compactMap { member in member.answer.map { (member, $0) } }
+    var responding: [(state: MemberState, response: MemberResponse)] {
+        cluster.members.compactMap { member in member.response.map { (member, $0) } }
     }
 }
 
@@ -200,5 +200,5 @@ extension MemberState {
         return url.flatMap { (try? ServerAddress($0))?.host }
     }
 
-    var isLeader: Bool { answer.map { $0.status.leader == member.id } ?? false }
+    var isLeader: Bool { response.map { $0.status.leader == member.id } ?? false }
 }

@@ -10,17 +10,17 @@ struct ObservedCluster: Sendable {
     /// The member list of the most up-to-date member.
     var members: [Etcd.Member]
     /// One for each member that responds; never empty.
-    var responders: [(endpoint: Endpoint, answer: MemberAnswer)]
+    var responders: [(endpoint: Endpoint, response: MemberResponse)]
 
     var url: String { responders[0].endpoint.description }
-    var isFenced: Bool { responders.contains { $0.answer.status.fenceNotice != nil } }
-    var isServing: Bool { responders.contains { $0.answer.readFailure == nil } }
+    var isFenced: Bool { responders.contains { $0.response.status.fenceNotice != nil } }
+    var isServing: Bool { responders.contains { $0.response.readFailure == nil } }
     var voterCount: Int { members.count { !$0.isLearner } }
 
     var respondingVoterCount: Int {
         members.count { member in
             !member.isLearner
-                && responders.contains { $0.answer.status.header.memberID == member.id }
+                && responders.contains { $0.response.status.header.memberID == member.id }
         }
     }
 
@@ -31,8 +31,8 @@ struct ObservedCluster: Sendable {
     /// The machines of the members that respond, each with the names of those members.
     var machines: [(host: String, names: [String])] {
         var found: [(host: String, names: [String])] = []
-        for (endpoint, answer) in responders {
-            let member: MemberState? = members.first { $0.id == answer.status.header.memberID }
+        for (endpoint, response) in responders {
+            let member: MemberState? = members.first { $0.id == response.status.header.memberID }
                 .map { MemberState(member: $0) }
             let (host, name) = (member?.host ?? endpoint.host, member?.name ?? endpoint.description)
             if let index = found.firstIndex(where: { $0.host == host }) {
@@ -48,7 +48,7 @@ struct ObservedCluster: Sendable {
     func fences(_ other: ObservedCluster) -> Bool {
         let urls = Set(other.members.flatMap(\.peerUrls))
         return responders.contains {
-            $0.answer.report.unfencedMembers.contains { urls.contains($0.peerURL) }
+            $0.response.report.unfencedMembers.contains { urls.contains($0.peerURL) }
         }
     }
 

@@ -45,9 +45,9 @@ struct HistoryCommand: AsyncParsableCommand {
         {
             let client = try globals.makeClient()
             let subtree = Subtree(text: key, isKey: !prefix)
-            let (ranges, _) = try await PastReader.readable(subtree.ranges, by: client)
-            var past = try await Past.read(client, ranges[0])
-            for range in ranges.dropFirst() { past.add(try await Past.read(client, range)) }
+            let (ranges, _) = try await HistoryReader.readable(subtree.ranges, by: client)
+            var past = try await KeyChanges.read(client, ranges[0])
+            for range in ranges.dropFirst() { past.add(try await KeyChanges.read(client, range)) }
             if past.compactedRevision > 0, globals.writeOut != .json {
                 Output.note(
                     "kvctl: revisions before \(past.compactedRevision) are compacted; only manual changes are retained"
@@ -87,10 +87,10 @@ struct HistoryCommand: AsyncParsableCommand {
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            guard KeptVersions.allowed.contains(versions) else {
+            guard RetainedVersions.allowed.contains(versions) else {
                 throw ValidationError(
-                    "--versions must be from \(KeptVersions.allowed.lowerBound) to "
-                        + "\(KeptVersions.allowed.upperBound)")
+                    "--versions must be from \(RetainedVersions.allowed.lowerBound) to "
+                        + "\(RetainedVersions.allowed.upperBound)")
             }
         }
 
@@ -102,28 +102,28 @@ struct HistoryCommand: AsyncParsableCommand {
             guard !stop else {
                 var request = Etcd.DeleteRangeRequest()
                 request.key = Data(key)
-                let answer = try await writing(check: check) { () throws(KVClientError) in
+                let response = try await writing(check: check) { () throws(KVClientError) in
                     try await client.delete(request)
                 }
-                guard answer.deleted > 0 else {
+                guard response.deleted > 0 else {
                     throw CommandFailure(
                         "no retention is configured for this prefix; kvctl history keep lists the prefixes"
                     )
                 }
-                return Output.write(globals.printer.done("OK", answer.header))
+                return Output.write(globals.printer.done("OK", response.header))
             }
             var request = Etcd.PutRequest()
             (request.key, request.value) = (Data(key), Data("\(versions)".utf8))
-            let answer = try await writing(check: check) { () throws(KVClientError) in
+            let response = try await writing(check: check) { () throws(KVClientError) in
                 try await client.put(request)
             }
-            Output.write(globals.printer.done("OK", answer.header))
+            Output.write(globals.printer.done("OK", response.header))
         }
 
         private func list(_ client: KVClient) async throws {
-            let kept = try await client.range(.keys(.prefix(ReservedKeys.history)))
+            let retained = try await client.range(.keys(.prefix(ReservedKeys.history)))
             guard globals.writeOut != .json else {
-                let prefixes = kept.kvs.map { pair in
+                let prefixes = retained.kvs.map { pair in
                     JSON.object([
                         ("prefix", .base64(pair.key.dropFirst(ReservedKeys.history.count))),
                         (
@@ -136,7 +136,7 @@ struct HistoryCommand: AsyncParsableCommand {
                 return Output.write(globals.printer.jsonLine(.array(prefixes)))
             }
             var table = AlignedLines()
-            for pair in kept.kvs {
+            for pair in retained.kvs {
                 let prefix = globals.printer.cell(pair.key.dropFirst(ReservedKeys.history.count))
                 table.add([
                     prefix.isEmpty ? "all keys" : prefix,

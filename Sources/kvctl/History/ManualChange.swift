@@ -13,10 +13,10 @@ struct ManualChange {
     private static let maxInterleaved = 100
 
     /// Newest revision first.
-    private(set) var changes: [Etcd.KeptChange]
+    private(set) var changes: [Etcd.ChangeRecord]
 
     /// - Parameter changes: those of one revision, at least one.
-    init(_ changes: [Etcd.KeptChange]) { self.changes = changes }
+    init(_ changes: [Etcd.ChangeRecord]) { self.changes = changes }
 
     var note: Etcd.ChangeNote { changes[0].note }
 
@@ -25,7 +25,7 @@ struct ManualChange {
     }
 
     /// The changes without the records of rollouts, which `kvctl rollout` manages.
-    var revertible: [Etcd.KeptChange] {
+    var revertible: [Etcd.ChangeRecord] {
         changes.filter { !$0.kv.key.starts(with: ReservedKeys.rollouts) }
     }
 
@@ -49,14 +49,14 @@ struct ManualChange {
         return latest
     }
 
-    private func isClose(to earlier: [Etcd.KeptChange]) -> Bool {
+    private func isClose(to earlier: [Etcd.ChangeRecord]) -> Bool {
         abs(changes[changes.count - 1].note.time - earlier[0].note.time)
             <= Self.batchGapMilliseconds
     }
 
     /// Adds an earlier revision if it is another batch of the same command: it came over the same
     /// connection for the same reason, has other keys, and one transaction could not hold both.
-    mutating func absorb(_ earlier: [Etcd.KeptChange]) -> Bool {
+    mutating func absorb(_ earlier: [Etcd.ChangeRecord]) -> Bool {
         var other = earlier[0].note
         other.time = note.time
         guard other == note, !note.address.isEmpty, isClose(to: earlier) else { return false }
@@ -70,7 +70,7 @@ struct ManualChange {
     }
 }
 
-extension Etcd.KeptChange {
+extension Etcd.ChangeRecord {
     /// Whether it wrote the value that the key already had.
     fileprivate var keptValue: Bool { hasPrevKv && kv.version > 0 && prevKv.value == kv.value }
 }

@@ -19,7 +19,8 @@ enum PointInTime: ExpressibleByArgument, Equatable {
         if let revision = Int64(text) {
             guard revision > 0 else { return nil }
             self = .revision(revision)
-        } else if let ago = Self.length(text.hasSuffix(" ago") ? String(text.dropLast(4)) : text) {
+        } else if let ago = Self.duration(text.hasSuffix(" ago") ? String(text.dropLast(4)) : text)
+        {
             self = .time(now - min(now, ago))
         } else if let time = TimeText.parse(text, now: now) {
             self = .time(time)
@@ -31,7 +32,7 @@ enum PointInTime: ExpressibleByArgument, Equatable {
 
 extension PointInTime {
     /// Parses a duration, which may be in days, into milliseconds.
-    private static func length(_ text: String) -> UInt64? {
+    private static func duration(_ text: String) -> UInt64? {
         GoDuration.parse(text, maxDays: .max).map { UInt64(max($0 / .milliseconds(1), 0)) }
     }
 }

@@ -6,7 +6,7 @@ import LineDiff
 
 extension Printer {
     /// - Parameter namesKeys: whether to print each change's key.
-    func history(_ past: Past, namesKeys: Bool) -> [UInt8] {
+    func history(_ past: KeyChanges, namesKeys: Bool) -> [UInt8] {
         switch format {
         case .json:
             return jsonLine(
@@ -23,7 +23,7 @@ extension Printer {
                     "\(change.pair.modRevision)", cell(change.pair.key),
                     change.isDeletion ? "DELETE" : "PUT",
                     note.map { TimeText.text(UInt64(clamping: $0.time)) } ?? "",
-                    note.map(who) ?? "", cell(Data((note?.reason ?? "").utf8)),
+                    note.map(author) ?? "", cell(Data((note?.reason ?? "").utf8)),
                     block(change.pair.value),
                 ])
             }
@@ -48,7 +48,7 @@ extension Printer {
         }
     }
 
-    private static func json(_ change: Past.Change) -> JSON {
+    private static func json(_ change: KeyChanges.Change) -> JSON {
         JSONObject {
             // The event type DELETE, as in the API.
             if change.isDeletion { $0.add("type", Int64(1)) }
@@ -70,11 +70,11 @@ extension Printer {
     /// The time, author and reason, on one line.
     func note(_ note: Etcd.ChangeNote) -> String {
         let reason = note.reason.isEmpty ? "" : ": " + cell(Data(note.reason.utf8))
-        return "\(TimeText.text(UInt64(clamping: note.time))) \(who(note))\(reason)"
+        return "\(TimeText.text(UInt64(clamping: note.time))) \(author(note))\(reason)"
     }
 
     /// The user, or the client's address if authentication is disabled.
-    func who(_ note: Etcd.ChangeNote) -> String {
+    func author(_ note: Etcd.ChangeNote) -> String {
         cell(Data((note.user.isEmpty ? note.address : note.user).utf8))
     }
 

@@ -38,15 +38,15 @@ struct RollbackPlan {
     }
 
     /// Runs the batches and prints the progress. Returns the last revision.
-    func carryOut(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws -> Int64 {
+    func execute(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws -> Int64 {
         var hasBegun = false
         do {
-            return try await carryOut(writer) { done, count in
+            return try await execute(writer) { done, count in
                 hasBegun = true
                 if count > 1 { Output.note("kvctl: wrote batch \(done) of \(count)") }
             }
         } catch {
-            if hasBegun { writer.tellHowToKeep(globals) }
+            if hasBegun { writer.printConfirmationHint(globals) }
             throw error
         }
     }
@@ -54,7 +54,7 @@ struct RollbackPlan {
     /// Runs the batches in order. Returns the last revision.
     ///
     /// - Parameter done: called after each batch, with its number and the total.
-    func carryOut(_ writer: ChangeWriter, done: (Int, Int) -> Void) async throws -> Int64 {
+    func execute(_ writer: ChangeWriter, done: (Int, Int) -> Void) async throws -> Int64 {
         var revision: Int64 = 0
         for (index, step) in steps.enumerated() {
             let response = try await writing(check: "kvctl history \(text(step[0].key))") {

@@ -52,7 +52,7 @@ struct UndoCommand: AsyncParsableCommand {
         var reason = change.reason
         if reason.text.isEmpty { reason.text = "undo \(name)" }
         let writer = try await ChangeWriter(try globals.makeClient(reason: reason), change)
-        let revision = try await RollbackPlan(difference.items).carryOut(writer, globals)
+        let revision = try await RollbackPlan(difference.items).execute(writer, globals)
         Output.write(
             printer.awaitingConfirmation(of: writer).result(
                 "reverted \(name): \(difference.summary)",
@@ -60,7 +60,7 @@ struct UndoCommand: AsyncParsableCommand {
                     ("revision", .integer(revision)), ("undone_revision", .integer(last)),
                     ("changed", .integer(Int64(difference.items.count))),
                 ]))
-        writer.tellHowToKeep(globals)
+        writer.printConfirmationHint(globals)
     }
 
     private func latestChange(_ client: KVClient) async throws -> ManualChange {
@@ -112,7 +112,7 @@ struct UndoCommand: AsyncParsableCommand {
 
     /// Nil if the key already has its old value.
     private func reversal(
-        of change: Etcd.KeptChange, now: Etcd.KeyValue?
+        of change: Etcd.ChangeRecord, now: Etcd.KeyValue?
     ) throws(CommandFailure) -> StateDifference.Item? {
         let key = String(rawBytes: [UInt8](change.kv.key)).shellQuoted
         guard change.hasPrevKv || change.kv.version == 1 else {
@@ -137,7 +137,7 @@ struct UndoCommand: AsyncParsableCommand {
         }
         Output.hint("Revert it (\(difference.summary))? [y/N] ")
         var lines = TextLines.standardInput()
-        let answer = String(rawBytes: try lines.next() ?? []).lowercased()
-        guard ["y", "yes"].contains(answer) else { throw CommandFailure("nothing was changed") }
+        let response = String(rawBytes: try lines.next() ?? []).lowercased()
+        guard ["y", "yes"].contains(response) else { throw CommandFailure("nothing was changed") }
     }
 }

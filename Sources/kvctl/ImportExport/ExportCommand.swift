@@ -49,7 +49,7 @@ struct ExportCommand: AsyncParsableCommand {
             in: .prefix(prefix.rawBytes), revision: rev, client)
         var staged = Dictionary(stagedPairs.map { ($0.key, $0) }) { $1 }
         let source = try await Source(prefix.rawBytes, client, revision: revision, staged: staged)
-        var writer = try FolderWriter(folder.rawBytes, includesVersionControl: includeVcs)
+        var writer = try DirectoryWriter(folder.rawBytes, includesVersionControl: includeVcs)
         var count = 0
         var failureCount = 0
         var skipped: [Data] = []
@@ -61,13 +61,13 @@ struct ExportCommand: AsyncParsableCommand {
                 count += 1
             } catch {
                 failureCount += 1
-                Output.complain("\(globals.printer.cell(kv.key)): \(error.text)")
+                Output.printError("\(globals.printer.cell(kv.key)): \(error.text)")
             }
         }
         func write(_ kv: Etcd.KeyValue) {
-            write(kv, FolderPath.path(ofKey: Array(kv.key.dropFirst(source.start.count))))
+            write(kv, KeyPathMapping.path(ofKey: Array(kv.key.dropFirst(source.start.count))))
         }
-        if let own = source.own { write(own, [FolderPath.ownValue]) }
+        if let own = source.own { write(own, [KeyPathMapping.ownValue]) }
         let reader = PairReader(client, .prefix(source.start), revision: source.revision)
         var progress = ProgressLine()
         _ = try await reader.read { pairs in
@@ -113,13 +113,13 @@ struct ExportCommand: AsyncParsableCommand {
         {
             start = text
             self.revision = revision
-            let prefix = FolderPrefix(text)
-            guard prefix.isCompleted else { return }
+            let prefix = DirectoryPrefix(text)
+            guard prefix.hasAddedSlash else { return }
             var request = Etcd.RangeRequest.keys(.key(text))
             request.revision = revision
-            let answer = try await client.range(request)
-            if revision == 0 { self.revision = answer.header.revision }
-            own = staged[Data(text)] ?? answer.kvs.first
+            let response = try await client.range(request)
+            if revision == 0 { self.revision = response.header.revision }
+            own = staged[Data(text)] ?? response.kvs.first
             request = .keys(.prefix(prefix.bytes))
             request.revision = self.revision
             request.limit = 1

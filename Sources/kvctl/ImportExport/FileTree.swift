@@ -36,23 +36,23 @@ struct FileTree {
         }
     }
 
-    private struct Folder {
+    private struct Directory {
         let path: [UInt8]
         /// This directory and its ancestors. A link to one of them is a cycle.
         let chain: [Identity]
     }
 
-    init(_ folder: String, includesVersionControl: Bool = false) throws(CommandFailure) {
+    init(_ directory: String, includesVersionControl: Bool = false) throws(CommandFailure) {
         self.includesVersionControl = includesVersionControl
-        let root = folder.rawBytes
+        let root = directory.rawBytes
         var status = stat()
         guard FileIO.withPath(root, { stat($0, &status) }) == 0 else {
-            throw FileIO.failure("cannot read", folder)
+            throw FileIO.failure("cannot read", directory)
         }
         guard status.st_mode & S_IFMT == S_IFDIR else {
-            throw CommandFailure("cannot read \(folder): it is not a directory")
+            throw CommandFailure("cannot read \(directory): it is not a directory")
         }
-        var waiting = [Folder(path: [], chain: [Identity(status)])]
+        var waiting = [Directory(path: [], chain: [Identity(status)])]
         while let next = waiting.popLast() { list(next, in: root, &waiting) }
         files.sort { Self.precedes($0.path, $1.path) }
     }
@@ -67,21 +67,23 @@ struct FileTree {
             + "; --include-vcs includes it"
     }
 
-    private mutating func list(_ folder: Folder, in root: [UInt8], _ waiting: inout [Folder]) {
-        let path = Self.join(root, folder.path)
+    private mutating func list(
+        _ directory: Directory, in root: [UInt8], _ waiting: inout [Directory]
+    ) {
+        let path = Self.join(root, directory.path)
         guard var names = FileIO.names(inDirectory: path) else { return fail("cannot read", path) }
         // A mounted Kubernetes ConfigMap: the files are links into `..data`, and all entries that
         // start with `..` are internal.
         if names.contains(Array("..data".utf8)) {
             names.removeAll { $0.starts(with: [Self.dot, Self.dot]) }
         }
-        for name in names { take(name, of: folder, at: Self.join(path, name), &waiting) }
+        for name in names { take(name, of: directory, at: Self.join(path, name), &waiting) }
     }
 
     private mutating func take(
-        _ name: [UInt8], of folder: Folder, at path: [UInt8], _ waiting: inout [Folder]
+        _ name: [UInt8], of directory: Directory, at path: [UInt8], _ waiting: inout [Directory]
     ) {
-        let child = Self.join(folder.path, name)
+        let child = Self.join(directory.path, name)
         guard includesVersionControl || !Self.versionControlNames.contains(name) else {
             return excluded.append(child)
         }
@@ -92,13 +94,13 @@ struct FileTree {
         switch status.st_mode & S_IFMT {
         case S_IFDIR:
             let identity = Identity(status)
-            guard !folder.chain.contains(identity) else {
+            guard !directory.chain.contains(identity) else {
                 failures.append(
                     "\(String(rawBytes: path)) links to one of its parent directories; remove the link"
                 )
                 return
             }
-            waiting.append(Folder(path: child, chain: folder.chain + [identity]))
+            waiting.append(Directory(path: child, chain: directory.chain + [identity]))
         case S_IFREG: files.append(File(path: child, byteCount: Int(status.st_size)))
         default: skipped.append(child)
         }
@@ -123,10 +125,10 @@ struct FileTree {
         return order == 0 ? left.count < right.count : order < 0
     }
 
-    static func join(_ folder: [UInt8], _ name: [UInt8]) -> [UInt8] {
-        if folder.isEmpty { return name }
-        if name.isEmpty { return folder }
-        return folder + (folder.last == UInt8(ascii: "/") ? [] : [UInt8(ascii: "/")]) + name
+    static func join(_ directory: [UInt8], _ name: [UInt8]) -> [UInt8] {
+        if directory.isEmpty { return name }
+        if name.isEmpty { return directory }
+        return directory + (directory.last == UInt8(ascii: "/") ? [] : [UInt8(ascii: "/")]) + name
     }
 }
 
@@ -136,10 +138,10 @@ struct FileTreeOptions: ParsableArguments {
     var includeVcs: Bool = false
 
     /// Lists a directory, and reports what was left out.
-    func read(_ folder: String) throws(CommandFailure) -> FileTree {
-        let tree = try FileTree(folder, includesVersionControl: includeVcs)
+    func read(_ directory: String) throws(CommandFailure) -> FileTree {
+        let tree = try FileTree(directory, includesVersionControl: includeVcs)
         if let note = tree.exclusionNote { Output.note("kvctl: \(note)") }
-        for failure in tree.failures { Output.complain(failure) }
+        for failure in tree.failures { Output.printError(failure) }
         return tree
     }
 }

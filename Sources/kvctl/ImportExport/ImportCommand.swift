@@ -40,9 +40,9 @@ struct ImportCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         let tree = try files.read(folder)
-        var plan = ImportPlan(folder: folder.rawBytes, prefix: FolderPrefix(prefix.rawBytes))
+        var plan = ImportPlan(directory: folder.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
         try await plan.compare(tree.files, with: client)
-        for failure in plan.failures { Output.complain(failure) }
+        for failure in plan.failures { Output.printError(failure) }
         Self.show(plan, globals.printer)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
@@ -71,9 +71,9 @@ struct ImportCommand: AsyncParsableCommand {
                 (written.isEmpty ? printer : printer.awaitingConfirmation(of: changes))
                     .jsonLine(.object(Self.json(written) + counts)))
         }
-        if !dryRun, !written.isEmpty { changes.tellHowToKeep(globals) }
+        if !dryRun, !written.isEmpty { changes.printConfirmationHint(globals) }
         if plan.unchangedCount > 0 {
-            await WaitingChanges.tell(
+            await UnconfirmedChanges.warn(
                 below: plan.prefix.bytes, except: changes.lease, globals, client)
         }
         if failureCount > 0 {
@@ -103,8 +103,8 @@ struct ImportCommand: AsyncParsableCommand {
 
     /// - Returns: the changes that the server would accept.
     private func check(_ plan: ImportPlan, _ writer: ImportWriter) async -> [ImportPlan.Change] {
-        let refusals = await writer.refusals(of: plan)
-        for failure in refusals.compactMap(\.failure) { Output.complain(failure) }
+        let refusals = await writer.rejections(of: plan)
+        for failure in refusals.compactMap(\.failure) { Output.printError(failure) }
         let refused = Set(refusals.map(\.change.key))
         return plan.changes.filter { !refused.contains($0.key) }
     }
@@ -117,7 +117,7 @@ struct ImportCommand: AsyncParsableCommand {
         var progress = ProgressLine()
         try await writer.write(plan) { change, failure in
             if let failure {
-                progress.interrupt { Output.complain(failure) }
+                progress.interrupt { Output.printError(failure) }
             } else {
                 written.append(change)
                 progress.show("\(written.count) of \(plan.changes.count) keys written")

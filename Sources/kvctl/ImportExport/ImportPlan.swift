@@ -18,14 +18,14 @@ struct ImportPlan {
         let key: [UInt8]
     }
 
-    let folder: [UInt8]
-    let prefix: FolderPrefix
+    let directory: [UInt8]
+    let prefix: DirectoryPrefix
     private(set) var changes: [Change] = []
     private(set) var unchangedCount = 0
     private(set) var failures: [String] = []
 
-    init(folder: [UInt8], prefix: FolderPrefix) {
-        self.folder = folder
+    init(directory: [UInt8], prefix: DirectoryPrefix) {
+        self.directory = directory
         self.prefix = prefix
     }
 
@@ -40,7 +40,7 @@ struct ImportPlan {
                     "\(String(rawBytes: file.path)): its key would be empty; set --prefix")
             }
         }
-        let folder = folder
+        let folder = directory
         let batches = Batches.of(sources, byteCount: \.file.byteCount)
         try await Batches.forEach(batches) { batch in
             try await Self.compare(batch, in: folder, with: client)
@@ -58,13 +58,13 @@ struct ImportPlan {
     }
 
     private static func compare(
-        _ sources: [Source], in folder: [UInt8], with client: KVClient
+        _ sources: [Source], in directory: [UInt8], with client: KVClient
     ) async throws -> Comparison {
         var result = Comparison()
         let stored = try await client.values(of: sources.map(\.key))
         for source in sources {
             do throws(CommandFailure) {
-                let content = try FileIO.read(FileTree.join(folder, source.file.path))
+                let content = try FileIO.read(FileTree.join(directory, source.file.path))
                 let present = stored[Data(source.key)]
                 if let present, present.elementsEqual(content) {
                     result.unchangedCount += 1
@@ -82,6 +82,6 @@ struct ImportPlan {
     }
 
     func content(_ change: Change) throws(CommandFailure) -> [UInt8] {
-        try FileIO.read(FileTree.join(folder, change.file))
+        try FileIO.read(FileTree.join(directory, change.file))
     }
 }

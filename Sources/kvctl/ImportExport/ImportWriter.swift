@@ -32,7 +32,7 @@ struct ImportWriter: Sendable {
     }
 
     /// The number of attempts for a batch that fails transiently or has an unknown outcome.
-    private static let tries = 6
+    private static let maxAttempts = 6
 
     private let writer: ChangeWriter
     private let timeout: Duration
@@ -76,10 +76,10 @@ struct ImportWriter: Sendable {
     private func write(_ pairs: ArraySlice<Pair>) async -> [Result] {
         guard !pairs.isEmpty else { return [] }
         do throws(KVClientError) {
-            let failure = try await settle(pairs)
+            let failure = try await writeBatch(pairs)
             return pairs.map { ($0.change, failure) }
         } catch {
-            guard pairs.count > 1, error.isAboutRequest else {
+            guard pairs.count > 1, error.isRequestRejected else {
                 return pairs.map { pair in
                     (pair.change, "\(String(rawBytes: pair.change.key)): \(error)")
                 }
@@ -91,7 +91,7 @@ struct ImportWriter: Sendable {
 
     /// Writes a batch. An import is idempotent, so a write with an unknown outcome is retried if a
     /// read shows that it was not applied. Returns the condition's message if that fails.
-    private func settle(_ pairs: ArraySlice<Pair>) async throws(KVClientError) -> String? {
+    private func writeBatch(_ pairs: ArraySlice<Pair>) async throws(KVClientError) -> String? {
         var tries = 1
         while true {
             do throws(KVClientError) {
@@ -109,8 +109,8 @@ struct ImportWriter: Sendable {
                     ? nil : destination.condition?.otherwise
             } catch {
                 let isHopeless =
-                    error.isAboutRequest || error.cause == EtcdError.noSpace.message
-                guard error.mayPass, !isHopeless, tries < Self.tries else { throw error }
+                    error.isRequestRejected || error.cause == EtcdError.noSpace.message
+                guard error.isRetryable, !isHopeless, tries < Self.maxAttempts else { throw error }
                 tries += 1
             }
             // Give a transient failure, such as an election, time to pass.
@@ -121,7 +121,7 @@ struct ImportWriter: Sendable {
     /// Finds the changes that the server would reject. It sends them, largest first, in a
     /// transaction whose condition is always false. Once one is accepted, all smaller ones would be
     /// too.
-    func refusals(of plan: ImportPlan) async -> [Result] {
+    func rejections(of plan: ImportPlan) async -> [Result] {
         var refusals: [Result] = []
         for change in plan.changes.sorted(by: { $0.byteCount > $1.byteCount }) {
             do {
@@ -142,7 +142,7 @@ struct ImportWriter: Sendable {
                 refusals.append((change, failure.text))
             } catch {
                 refusals.append((change, "\(String(rawBytes: change.key)): \(error)"))
-                if let error = error as? KVClientError, !error.isAboutRequest { return refusals }
+                if let error = error as? KVClientError, !error.isRequestRejected { return refusals }
             }
         }
         return refusals

@@ -33,7 +33,7 @@ struct ChangeOptions: ParsableArguments {
         help: ArgumentHelp(
             "Revert the change unless it is confirmed within this duration.",
             valueName: "time"))
-    var confirmWithin: DurationText?
+    var confirmWithin: DurationArgument?
 
     func validate() throws {
         guard let confirmWithin else { return }
@@ -45,7 +45,7 @@ struct ChangeOptions: ParsableArguments {
 
     /// Fails before any write if the change has too many keys for one confirmed commit.
     func check(keyCount: Int) throws(CommandFailure) {
-        let limit = StoreLimits().provisionalChanges
+        let limit = StoreLimits().unconfirmedChanges
         guard confirmWithin == nil || keyCount <= limit else {
             throw CommandFailure(
                 "a confirmed commit can change at most \(limit) keys, not \(keyCount); nothing was "
@@ -89,14 +89,14 @@ struct ChangeWriter: Sendable {
 
     func txn(_ request: Etcd.TxnRequest) async throws(KVClientError) -> Etcd.TxnResponse {
         guard let lease else { return try await client.txn(request) }
-        return try await client.provisionalTxn(request, untilEndOf: lease)
+        return try await client.confirmedCommit(request, lease: lease)
     }
 
     func put(_ request: Etcd.PutRequest) async throws(KVClientError) -> Etcd.PutResponse {
         guard lease != nil else { return try await client.put(request) }
         var operation = Etcd.RequestOp()
         operation.requestPut = request
-        let (header, answer) = try await alone(operation)
+        let (header, answer) = try await runInTransaction(operation)
         var response = answer.responsePut
         response.header = header
         return response
@@ -108,13 +108,13 @@ struct ChangeWriter: Sendable {
         guard lease != nil else { return try await client.delete(request) }
         var operation = Etcd.RequestOp()
         operation.requestDeleteRange = request
-        let (header, answer) = try await alone(operation)
+        let (header, answer) = try await runInTransaction(operation)
         var response = answer.responseDeleteRange
         response.header = header
         return response
     }
 
-    private func alone(
+    private func runInTransaction(
         _ operation: Etcd.RequestOp
     ) async throws(KVClientError) -> (Etcd.ResponseHeader, Etcd.ResponseOp) {
         var request = Etcd.TxnRequest()
@@ -124,7 +124,7 @@ struct ChangeWriter: Sendable {
     }
 
     /// Prints the deadline and the command that confirms the change.
-    func tellHowToKeep(_ options: GlobalOptions) {
+    func printConfirmationHint(_ options: GlobalOptions) {
         guard let lease else { return }
         let seconds = max((end - .now).components.seconds, 0)
         let command = options.connection.suggestion("kvctl confirm \(LeaseText(lease))")

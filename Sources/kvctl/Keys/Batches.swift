@@ -4,16 +4,16 @@ import KVClient
 /// Groups changes into batches that each fit in one request.
 enum Batches {
     /// Half of etcd's limit on operations per transaction, and a third of its request size limit.
-    private static let mostFiles = 64
-    private static let mostBytes = 512 << 10
-    private static let atOnce = 8
+    private static let maxOperations = 64
+    private static let maxBytes = 512 << 10
+    private static let concurrency = 8
 
     static func of<Item>(_ items: [Item], byteCount: (Item) -> Int) -> [[Item]] {
         var batches: [[Item]] = []
         var bytes = 0
         for item in items {
             let count = byteCount(item)
-            if let last = batches.last, last.count < mostFiles, bytes + count <= mostBytes {
+            if let last = batches.last, last.count < maxOperations, bytes + count <= maxBytes {
                 batches[batches.count - 1].append(item)
                 bytes += count
             } else {
@@ -25,23 +25,23 @@ enum Batches {
     }
 
     /// Processes batches concurrently, and passes the results to `take` in order.
-    static func forEach<Item: Sendable, Answer: Sendable>(
-        _ batches: [[Item]], _ work: @escaping @Sendable ([Item]) async throws -> Answer,
-        take: (Answer) -> Void
+    static func forEach<Item: Sendable, Response: Sendable>(
+        _ batches: [[Item]], _ work: @escaping @Sendable ([Item]) async throws -> Response,
+        take: (Response) -> Void
     ) async throws {
-        try await withThrowingTaskGroup(of: (Int, Answer).self) { group in
-            var waiting: [Int: Answer] = [:]
+        try await withThrowingTaskGroup(of: (Int, Response).self) { group in
+            var waiting: [Int: Response] = [:]
             var next = 0
             func takeOne() async throws {
-                guard let (index, answer) = try await group.next() else { return }
-                waiting[index] = answer
-                while let answer = waiting.removeValue(forKey: next) {
-                    take(answer)
+                guard let (index, response) = try await group.next() else { return }
+                waiting[index] = response
+                while let response = waiting.removeValue(forKey: next) {
+                    take(response)
                     next += 1
                 }
             }
             for (index, batch) in batches.enumerated() {
-                if index >= atOnce { try await takeOne() }
+                if index >= concurrency { try await takeOne() }
                 group.addTask { (index, try await work(batch)) }
             }
             while next < batches.count { try await takeOne() }
@@ -57,7 +57,7 @@ extension KVClient {
                 \.responseRange.kvs)
             return Dictionary(pairs.map { ($0.key, $0.value) }) { first, _ in first }
         } catch {
-            guard keys.count > 1, error.isAboutRequest else { throw error }
+            guard keys.count > 1, error.isRequestRejected else { throw error }
             let half = keys.count / 2
             let first = try await values(of: Array(keys[..<half]))
             let second = try await values(of: Array(keys[half...]))
@@ -68,11 +68,11 @@ extension KVClient {
 
 extension KVClientError {
     /// Whether the server rejected the request itself, so that a smaller one may succeed.
-    var isAboutRequest: Bool {
+    var isRequestRejected: Bool {
         switch kind {
         // gRPC rejects an oversized message with this code, which is otherwise retryable.
         case .refused(.resourceExhausted): cause.hasPrefix("grpc: ")
-        case .refused: !mayPass
+        case .refused: !isRetryable
         case .invalidEndpoint, .unreachable, .timedOut, .outcomeUnknown, .invalidAnswer, .cancelled:
             false
         }

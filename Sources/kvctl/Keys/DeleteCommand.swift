@@ -52,7 +52,7 @@ struct DeleteCommand: AsyncParsableCommand {
             return await range.noteNoMatch(client)
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).delete(response))
-        writer.tellHowToKeep(globals)
+        writer.printConfirmationHint(globals)
     }
 
     private func show(_ client: KVClient) async throws {

@@ -69,7 +69,7 @@ struct EditCommand: AsyncParsableCommand {
         }
         Self.remove(file)
         Output.write(globals.printer.awaitingConfirmation(of: writer).done("OK", response.header))
-        writer.tellHowToKeep(globals)
+        writer.printConfirmationHint(globals)
     }
 
     /// A transaction that writes only if the key is unchanged since the read, and keeps its lease.
@@ -103,13 +103,13 @@ struct EditCommand: AsyncParsableCommand {
     /// Creates the draft in a private directory, named after the key's last segment so that the
     /// editor detects the syntax.
     private func draftFile() throws(CommandFailure) -> String {
-        let base = UsualSettings.environment("TMPDIR") ?? "/tmp"
+        let base = EnvironmentDefaults.environment("TMPDIR") ?? "/tmp"
         var template = "\(base)/kvctl-edit-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
         guard mkdtemp(&template) != nil else { throw FileIO.failure("cannot write to", base) }
-        let folder = String(rawBytes: template.dropLast().map { UInt8(bitPattern: $0) })
+        let directory = String(rawBytes: template.dropLast().map { UInt8(bitPattern: $0) })
         let name = key.split(separator: "/").last.map(String.init) ?? "value"
         let isPlain = name != "." && name != ".." && name.utf8.count < 200
-        return "\(folder)/\(isPlain ? name : "value")"
+        return "\(directory)/\(isPlain ? name : "value")"
     }
 
     private static func remove(_ file: String) {
@@ -121,7 +121,9 @@ struct EditCommand: AsyncParsableCommand {
 
     private func openEditor(_ file: String) async throws {
         let editor =
-            ["VISUAL", "EDITOR"].lazy.compactMap(UsualSettings.environment).first { !$0.isEmpty }
+            ["VISUAL", "EDITOR"].lazy.compactMap(EnvironmentDefaults.environment).first {
+                !$0.isEmpty
+            }
             ?? "vi"
         let child = try ChildProcess.start(["/bin/sh", "-c", "\(editor) \"$1\"", "sh", file])
         let status = await child.wait()

@@ -19,7 +19,7 @@ struct KeyForest {
     private struct Entry {
         let name: ArraySlice<UInt8>
         let keys: Range<Int>
-        let isFolder: Bool
+        let isDirectory: Bool
     }
 
     private func key(_ index: Int) -> ArraySlice<UInt8> {
@@ -30,7 +30,7 @@ struct KeyForest {
     private func entry(_ keys: Range<Int>, depth: Int) -> Entry {
         let rest = key(keys.lowerBound).dropFirst(depth)
         guard let slash = rest.firstIndex(of: Self.slash) else {
-            return Entry(name: rest, keys: keys.prefix(1), isFolder: false)
+            return Entry(name: rest, keys: keys.prefix(1), isDirectory: false)
         }
         let name = rest[...slash]
         // A directory's keys are contiguous, so binary search finds its end.
@@ -43,7 +43,7 @@ struct KeyForest {
                 outside = middle
             }
         }
-        return Entry(name: name, keys: keys.lowerBound..<outside, isFolder: true)
+        return Entry(name: name, keys: keys.lowerBound..<outside, isDirectory: true)
     }
 
     private enum Step {
@@ -63,7 +63,7 @@ struct KeyForest {
             let entry = entry(rest, depth: depth)
             levels.append((entry.keys.upperBound..<rest.upperBound, depth))
             visit(.entry(entry, isLast: entry.keys.upperBound == rest.upperBound))
-            if entry.isFolder { levels.append((entry.keys, depth + entry.name.count)) }
+            if entry.isDirectory { levels.append((entry.keys, depth + entry.name.count)) }
         }
     }
 
@@ -77,8 +77,8 @@ struct KeyForest {
             case .entry(let entry, let isLast):
                 output.raw(indent)
                 output.raw((isLast ? "└── " : "├── ").utf8)
-                output.line(text(entry.name, entry.isFolder))
-                if entry.isFolder { indent += margin(isLast) }
+                output.line(text(entry.name, entry.isDirectory))
+                if entry.isDirectory { indent += margin(isLast) }
             case .end(let isLast): indent.removeLast(margin(isLast).count)
             }
         }
@@ -91,7 +91,7 @@ struct KeyForest {
             switch step {
             case .entry(let entry, let isLast):
                 let members = JSONObject { Printer.addText("name", entry.name, to: &$0) }.json.text
-                if entry.isFolder {
+                if entry.isDirectory {
                     output.raw((members.dropLast() + #","children":["#).utf8)
                 } else {
                     output.raw((members + (isLast ? "" : ",")).utf8)

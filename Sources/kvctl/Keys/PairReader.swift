@@ -3,8 +3,8 @@ import KVClient
 /// Reads a range in key order at one revision, in pages that are sized to bound memory.
 struct PairReader {
     /// The first page is small, because values may be large.
-    private static let fewestPairs: Int64 = 32
-    private static let mostPairs: Int64 = 512
+    private static let minPairs: Int64 = 32
+    private static let maxPairs: Int64 = 512
     private static let wantedBytes = 1 << 20
 
     private let client: KVClient
@@ -22,14 +22,14 @@ struct PairReader {
     func read(_ take: ([Etcd.KeyValue]) async throws -> Void) async throws -> Int64 {
         var request = Etcd.RangeRequest.keys(range)
         request.revision = revision
-        request.limit = Self.fewestPairs
+        request.limit = Self.minPairs
         var scan = RangeScan(client, request)
         while let pairs = try await scan.next() {
             try await take(pairs)
             let byteCount = pairs.reduce(1) { $0 + $1.value.count }
             let fitting = Int64(Self.wantedBytes * pairs.count / byteCount)
-            let most = min(2 * scan.request.limit, Self.mostPairs)
-            scan.request.limit = min(max(fitting, Self.fewestPairs), most)
+            let most = min(2 * scan.request.limit, Self.maxPairs)
+            scan.request.limit = min(max(fitting, Self.minPairs), most)
         }
         return scan.request.revision
     }

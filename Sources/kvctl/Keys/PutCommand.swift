@@ -101,7 +101,7 @@ struct PutCommand: AsyncParsableCommand {
         } catch {
             guard error.cause == EtcdError.compacted.message else { throw error }
             // The change history retains manual changes after compaction.
-            var reader = try await PastReader(client, Subtree(text: key, isKey: true))
+            var reader = try await HistoryReader(client, Subtree(text: key, isKey: true))
             let state = try await reader.state(at: .revision(revision))
             guard state.unknown.isEmpty else {
                 throw CommandFailure(
@@ -127,6 +127,6 @@ struct PutCommand: AsyncParsableCommand {
             try await writer.put(request)
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).put(response))
-        writer.tellHowToKeep(globals)
+        writer.printConfirmationHint(globals)
     }
 }

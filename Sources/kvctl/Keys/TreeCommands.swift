@@ -20,7 +20,7 @@ struct ListCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let prefix = Folder.prefix(folder)
+        let prefix = KeyDirectory.prefix(folder)
         var names: [JSON] = []
         var output = BufferedOutput()
         var isEmpty = true
@@ -37,7 +37,7 @@ struct ListCommand: AsyncParsableCommand {
         if !prefix.isEmpty, own.count < prefix.count, try await client.get(own) != nil {
             show(own)
         }
-        var listing = FolderListing(client, prefix: prefix)
+        var listing = DirectoryListing(client, prefix: prefix)
         try await listing.read(show)
         if globals.writeOut == .json { output.line(Array(JSON.array(names).text.utf8)) }
         output.flush()
@@ -51,10 +51,10 @@ struct ListCommand: AsyncParsableCommand {
 }
 
 /// Treats key prefixes that end in a slash as directories.
-enum Folder {
+enum KeyDirectory {
     /// The prefix with a trailing slash, unless it is empty.
-    static func prefix(_ folder: String) -> [UInt8] {
-        let bytes = folder.rawBytes
+    static func prefix(_ directory: String) -> [UInt8] {
+        let bytes = directory.rawBytes
         return bytes.isEmpty || bytes.last == UInt8(ascii: "/")
             ? bytes : bytes + [UInt8(ascii: "/")]
     }
@@ -69,9 +69,9 @@ enum Folder {
 }
 
 /// Reduces sorted keys to the direct children of a prefix.
-struct FolderLister {
+struct DirectoryLister {
     let prefix: [UInt8]
-    private(set) var lastFolder: [UInt8]?
+    private(set) var lastDirectory: [UInt8]?
 
     init(prefix: [UInt8]) {
         self.prefix = prefix
@@ -79,17 +79,19 @@ struct FolderLister {
 
     /// The name that a key adds to the listing; nil if its directory is already listed.
     mutating func take(_ key: [UInt8]) -> [UInt8]? {
-        if let lastFolder, key.starts(with: lastFolder) { return nil }
+        if let lastDirectory, key.starts(with: lastDirectory) { return nil }
         guard let slash = key.dropFirst(prefix.count).firstIndex(of: UInt8(ascii: "/")) else {
             return key
         }
-        lastFolder = Array(key[...slash])
-        return lastFolder
+        lastDirectory = Array(key[...slash])
+        return lastDirectory
     }
 
     /// The key to continue from, which skips the rest of a listed directory.
     func next(after key: [UInt8]) -> [UInt8] {
-        if let lastFolder, key.starts(with: lastFolder) { return KeyRange.prefixEnd(lastFolder) }
+        if let lastDirectory, key.starts(with: lastDirectory) {
+            return KeyRange.prefixEnd(lastDirectory)
+        }
         return key + [0]
     }
 }
@@ -112,9 +114,9 @@ struct TreeCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let prefix = Folder.prefix(folder)
+        let prefix = KeyDirectory.prefix(folder)
         var forest = KeyForest()
-        var scan = RangeScan(client, Folder.keys(prefix, pageKeys: Self.pageKeys))
+        var scan = RangeScan(client, KeyDirectory.keys(prefix, pageKeys: Self.pageKeys))
         var isEmpty = true
         while let pairs = try await scan.next() {
             isEmpty = false

@@ -41,7 +41,7 @@ struct TxnCommand: AsyncParsableCommand {
             try await writer.txn(request)
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).txn(response))
-        writer.tellHowToKeep(globals)
+        writer.printConfirmationHint(globals)
     }
 
     private func readRequest() throws(CommandFailure) -> Etcd.TxnRequest {

@@ -73,8 +73,8 @@ struct LeaseCommand: AsyncParsableCommand {
                     Output.write(globals.printer.leaseKeepAlive(response))
                     ttlSeconds = response.ttl
                 } catch {
-                    guard error.mayPass, !once else { throw error }
-                    Output.complain("\(error); retrying")
+                    guard error.isRetryable, !once else { throw error }
+                    Output.printError("\(error); retrying")
                 }
                 if ttlSeconds == 0 { throw CommandFailure("") }
                 if once { return }

@@ -50,8 +50,8 @@ struct LeaseRunCommand: AsyncParsableCommand {
         let starting = Task { try await session.start() }
         let forwarder = Task {
             for await signal in signals.arrivals {
-                await current.take(signal)
-                if signal.asksForEnd { starting.cancel() }
+                await current.forward(signal)
+                if signal.requestsTermination { starting.cancel() }
             }
         }
         defer { forwarder.cancel() }
@@ -75,7 +75,7 @@ struct LeaseRunCommand: AsyncParsableCommand {
             try await session.end()
         } catch {
             if error.kind != .refused(.notFound) {
-                Output.complain("\(error); the lease expires within \(ttl)")
+                Output.printError("\(error); the lease expires within \(ttl)")
             }
         }
         if status != 0 { throw CommandFailure("", status: status) }
@@ -89,7 +89,7 @@ struct LeaseRunCommand: AsyncParsableCommand {
             do throws(KVClientError) {
                 try await session.run()
             } catch {
-                Output.complain("stopped renewing the lease: \(error)")
+                Output.printError("stopped renewing the lease: \(error)")
             }
         }
         let status = await child.wait()
@@ -104,10 +104,10 @@ struct LeaseRunCommand: AsyncParsableCommand {
         switch state {
         case .active(let id, let ttl):
             Output.note("kvctl: lease \(LeaseText.hex(id)) is active, TTL \(ttl) s")
-        case .unsure(_, let error): Output.complain("\(error); retrying the renewal")
+        case .unsure(_, let error): Output.printError("\(error); retrying the renewal")
         case .lost(let id):
-            Output.complain("lease \(LeaseText.hex(id)) was lost; granting a new one")
-        case .reestablishing(let error): Output.complain("\(error); retrying the grant")
+            Output.printError("lease \(LeaseText.hex(id)) was lost; granting a new one")
+        case .reestablishing(let error): Output.printError("\(error); retrying the grant")
         case .idle, .ended: break
         }
     }

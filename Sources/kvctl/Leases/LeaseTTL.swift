@@ -15,7 +15,7 @@ struct LeaseTTL: ExpressibleByArgument, Equatable, CustomStringConvertible {
     private init(seconds: Int64) { self.seconds = seconds }
 
     init?(argument: String) {
-        guard let seconds = Int64(argument) ?? DurationText(argument: argument)?.wholeSeconds
+        guard let seconds = Int64(argument) ?? DurationArgument(argument: argument)?.wholeSeconds
         else { return nil }
         self.seconds = seconds
     }

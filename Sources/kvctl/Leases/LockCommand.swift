@@ -36,7 +36,7 @@ struct LockCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await HeldWork(
+        try await LockHolder(
             globals: globals, name: name.rawBytes, value: [], ttlSeconds: ttl.seconds,
             command: command
         ).run()
@@ -89,17 +89,17 @@ struct ElectCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard listen else {
-            return try await HeldWork(
+            return try await LockHolder(
                 globals: globals, name: name.rawBytes, value: (proposal ?? "").rawBytes,
                 ttlSeconds: ttl.seconds, command: command
             ).run()
         }
         try await globals.makeClient().followLeader(of: name.rawBytes) { leader in
             guard let leader else { return Output.note("kvctl: the election has no leader") }
-            var answer = Etcd.RangeResponse()
-            answer.kvs = [leader]
-            answer.count = 1
-            Output.write(globals.printer.get(answer))
+            var response = Etcd.RangeResponse()
+            response.kvs = [leader]
+            response.count = 1
+            Output.write(globals.printer.get(response))
         }
     }
 }

@@ -32,9 +32,9 @@ enum Output {
     static func clearHint() { put(Array("\r\u{1b}[K".utf8), to: STDERR_FILENO) }
 
     /// Prints an error, with the program's name as its prefix.
-    static func complain(_ text: String) { complain(lines: [text]) }
+    static func printError(_ text: String) { printError(lines: [text]) }
 
-    static func complain(lines: [String]) {
+    static func printError(lines: [String]) {
         let prefix: [UInt8] = Style.error("kvctl:", on: STDERR_FILENO) + [UInt8(ascii: " ")]
         put(prefix + TerminalLines.bytes(lines), to: STDERR_FILENO)
     }

@@ -17,7 +17,7 @@ final class CaughtSignals: Sendable {
         let nanoseconds: Int64
 
         /// False for SIGUSR1 and SIGUSR2, which do not request termination.
-        var asksForEnd: Bool { number != SIGUSR1 && number != SIGUSR2 }
+        var requestsTermination: Bool { number != SIGUSR1 && number != SIGUSR2 }
     }
 
     /// The signals, in order of arrival.

@@ -104,14 +104,14 @@ struct ChildProcess: Sendable {
     /// Creates an unlinked temporary file. Unlike a pipe, it cannot block kvctl or raise SIGPIPE if
     /// the command does not read it.
     static func unnamedFile(_ bytes: [UInt8]) throws(CommandFailure) -> Int32 {
-        let folder = UsualSettings.environment("TMPDIR") ?? "/tmp"
-        var template = "\(folder)/kvctl-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
+        let directory = EnvironmentDefaults.environment("TMPDIR") ?? "/tmp"
+        var template = "\(directory)/kvctl-XXXXXX".rawBytes.map { CChar(bitPattern: $0) } + [0]
         let descriptor = mkstemp(&template)
-        guard descriptor >= 0 else { throw FileIO.failure("cannot write to", folder) }
+        guard descriptor >= 0 else { throw FileIO.failure("cannot write to", directory) }
         unlink(template)
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         do throws(CommandFailure) {
-            try FileIO.writeAll(bytes, to: descriptor, name: folder)
+            try FileIO.writeAll(bytes, to: descriptor, name: directory)
         } catch {
             close(descriptor)
             throw error

@@ -24,8 +24,8 @@ actor CurrentChild {
     func ended() { child = nil }
 
     /// Forwards a signal, unless the terminal has already sent it to the command.
-    func take(_ signal: CaughtSignals.Arrival) {
-        if signal.asksForEnd { endSignal = signal.number }
+    func forward(_ signal: CaughtSignals.Arrival) {
+        if signal.requestsTermination { endSignal = signal.number }
         let isOlder = signal.nanoseconds < startedNanoseconds
         if let child, !signal.isFromTerminal || isOlder { child.signal(signal.number) }
     }

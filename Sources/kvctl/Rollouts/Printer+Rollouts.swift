@@ -16,20 +16,21 @@ extension Printer {
                 "\(name)  \(values) for \(entry.rollout.target)"
                     + (entry.rollout.isDraft ? ", still being written" : "")
                     + (entry.isStopped ? ", STOPPED: all subscribers use the stable values" : ""))
-            for refusal in entry.refusals {
-                text.line("  failed on \(refusal.instance): \(cell(Data(refusal.reason.utf8)))")
+            for failure in entry.failures {
+                text.line("  failed on \(failure.instance): \(cell(Data(failure.reason.utf8)))")
             }
         }
         if state.entries.isEmpty { text.line("no rollout is in progress") }
         var lines = AlignedLines()
         for report in state.reports {
-            let labels = report.instance.labels.sorted { $0.key < $1.key }
+            let labels = report.subscriber.labels.sorted { $0.key < $1.key }
                 .map { "\($0.key)=\($0.value)" }
             lines.add([
-                "  " + report.instance.name, cell(Data(report.range.utf8)),
+                "  " + report.subscriber.name, cell(Data(report.range.utf8)),
                 report.revision == 0 ? "" : "revision \(report.revision)",
                 report.isInRollout ? "staged values" : "",
-                report.refusal.isEmpty ? "" : "FAILED: \(cell(Data(report.refusal.utf8)))",
+                report.failureReason.isEmpty
+                    ? "" : "FAILED: \(cell(Data(report.failureReason.utf8)))",
                 labels.joined(separator: ","),
             ])
         }
@@ -52,7 +53,7 @@ extension Printer {
                             $0.add(
                                 "refusals",
                                 .array(
-                                    entry.refusals.map {
+                                    entry.failures.map {
                                         .object([
                                             ("instance", .string($0.instance)),
                                             ("reason", .string($0.reason)),
@@ -66,12 +67,12 @@ extension Printer {
                 .array(
                     state.reports.map { report in
                         JSONObject {
-                            $0.add("name", .string(report.instance.name))
+                            $0.add("name", .string(report.subscriber.name))
                             $0.add("reads", .string(report.range))
                             $0.add("revision", report.revision)
                             $0.add("in_rollout", .bool(report.isInRollout))
-                            if !report.refusal.isEmpty {
-                                $0.add("refusal", .string(report.refusal))
+                            if !report.failureReason.isEmpty {
+                                $0.add("refusal", .string(report.failureReason))
                             }
                         }.json
                     })

@@ -61,12 +61,12 @@ struct RolloutCommand: AsyncParsableCommand {
             let target = try Rollouts.target(to)
             let client = try globals.makeClient(reason: reason)
             let rollouts = Rollouts(client)
-            let prefix = FolderPrefix(prefix.rawBytes)
-            try await rollouts.checkFree(prefix.bytes)
+            let prefix = DirectoryPrefix(prefix.rawBytes)
+            try await rollouts.checkNoOverlap(prefix.bytes)
             let tree = try files.read(from)
-            var plan = ImportPlan(folder: from.rawBytes, prefix: prefix)
+            var plan = ImportPlan(directory: from.rawBytes, prefix: prefix)
             try await plan.compare(tree.files, with: client)
-            for failure in plan.failures { Output.complain(failure) }
+            for failure in plan.failures { Output.printError(failure) }
             guard tree.failures.isEmpty, plan.failures.isEmpty else {
                 throw CommandFailure("some files could not be read, so the rollout was not started")
             }
@@ -76,12 +76,12 @@ struct RolloutCommand: AsyncParsableCommand {
             }
             ImportCommand.show(plan, globals.printer)
             if plan.unchangedCount > 0 {
-                await WaitingChanges.tell(below: prefix.bytes, except: nil, globals, client)
+                await UnconfirmedChanges.warn(below: prefix.bytes, except: nil, globals, client)
             }
             var rollout = Rollout(
                 prefix: prefix.bytes, target: target,
                 salt: String(UInt64.random(in: 0 ... .max), radix: 36))
-            (rollout.stopsOnRefusal, rollout.reason) = (!(continueOnFailure || goOn), reason.text)
+            (rollout.stopsOnFailure, rollout.reason) = (!(continueOnFailure || goOn), reason.text)
             try await rollouts.start(
                 rollout, plan, timeout: globals.connection.commandTimeout.duration)
             await rollouts.warnIfUnmatched(rollout)
@@ -104,8 +104,8 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             let state = try await Rollouts(try globals.makeClient()).state()
-            let prefix = FolderPrefix(prefix.rawBytes).bytes
-            Output.write(globals.printer.rollouts(state.about(prefix)))
+            let prefix = DirectoryPrefix(prefix.rawBytes).bytes
+            Output.write(globals.printer.rollouts(state.overlapping(prefix)))
         }
     }
 
@@ -188,10 +188,10 @@ struct RolloutCommand: AsyncParsableCommand {
             let promoted = try await rollouts.promotedCount(entry)
             try await rollouts.end(entry)
             if promoted > 0 {
-                let folder = String(rawBytes: entry.rollout.prefix).shellQuoted
+                let directory = String(rawBytes: entry.rollout.prefix).shellQuoted
                 Output.note(
                     "kvctl: an interrupted promotion has already made \(Words.count(promoted, "value")) stable. To revert: "
-                        + "kvctl rollback \(folder) --to \(entry.revision)")
+                        + "kvctl rollback \(directory) --to \(entry.revision)")
             }
             Output.write(
                 globals.printer.result(

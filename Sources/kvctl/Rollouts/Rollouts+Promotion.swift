@@ -24,26 +24,26 @@ extension Rollouts {
         let promotions = try await missing(entry)
         try await StoredRules.check(
             promotions.lazy.map { ([UInt8]($0.key), [UInt8]($0.value)) }, client)
-        try await carryOut(promotions, entry)
+        try await execute(promotions, entry)
         return entry.values.count
     }
 
-    private func carryOut(_ promotions: [Promotion], _ entry: Entry) async throws {
+    private func execute(_ promotions: [Promotion], _ entry: Entry) async throws {
         var entry = entry
         var batches = Batches.of(promotions) { $0.key.count + $0.value.count }
         if batches.isEmpty { batches = [[]] }
         if batches.count > 1 {
             // No subscriber may see a partial promotion. First target all of them, and ignore
             // failure reports from then on.
-            let conditions = Self.isUnopposed(entry)
-            (entry.rollout.target, entry.rollout.stopsOnRefusal) = (.share(100), false)
+            let conditions = Self.noNewFailures(entry)
+            (entry.rollout.target, entry.rollout.stopsOnFailure) = (.share(100), false)
             entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
         }
         for (index, batch) in batches.enumerated() {
             var request = Etcd.TxnRequest()
             request.compare =
                 [Self.isAt(Data(Rollout.recordKey(entry.rollout.prefix)), entry.revision)]
-                + Self.isUnopposed(entry)
+                + Self.noNewFailures(entry)
             for change in batch {
                 request.compare.append(Self.isAt(change.key, change.old?.modRevision ?? 0))
                 var put = Etcd.RequestOp()
@@ -81,19 +81,19 @@ extension Rollouts {
     // MARK: - Preconditions
 
     private static func checkAccepted(_ entry: Entry) throws(CommandFailure) {
-        guard let refusal = entry.refusals.first, entry.isStopped else { return }
+        guard let failure = entry.failures.first, entry.isStopped else { return }
         let prefix = String(rawBytes: entry.rollout.prefix).shellQuoted
         throw CommandFailure(
-            "cannot promote: \(refusal.instance) failed to apply the staged values (\(refusal.reason)); "
+            "cannot promote: \(failure.instance) failed to apply the staged values (\(failure.reason)); "
                 + "retry with kvctl rollout widen \(prefix) --to \(entry.rollout.target), or end the rollout: "
                 + "kvctl rollout abort \(prefix)")
     }
 
     /// A condition that no subscriber has reported a failure since the rollout was read. Empty if
     /// the rollout continues on failure.
-    private static func isUnopposed(_ entry: Entry) -> [Etcd.Compare] {
-        guard entry.rollout.stopsOnRefusal else { return [] }
-        let range = KeyRange.prefix(Rollout.refusalKey(entry.rollout.prefix))
+    private static func noNewFailures(_ entry: Entry) -> [Etcd.Compare] {
+        guard entry.rollout.stopsOnFailure else { return [] }
+        let range = KeyRange.prefix(Rollout.failureKey(entry.rollout.prefix))
         var compare = Etcd.Compare()
         (compare.key, compare.rangeEnd) = (Data(range.start), Data(range.end))
         (compare.target, compare.result) = (.mod, .less)
@@ -104,7 +104,7 @@ extension Rollouts {
     /// Fails if one of the keys has an unconfirmed change, whose revert would undo the promotion.
     private func checkStable(_ entry: Entry) async throws {
         let keys = Set(entry.values.map(Self.stableKey))
-        for will in await WaitingChanges.all(client) {
+        for will in await UnconfirmedChanges.all(client) {
             guard let key = will.keys.first(where: keys.contains) else { continue }
             let id = LeaseText.hex(will.lease)
             throw CommandFailure(
@@ -158,7 +158,7 @@ extension Rollouts {
 
     /// The keys that existed at a revision, as far as the history shows.
     private func formerKeys(below prefix: [UInt8], at revision: Int64) async throws -> Set<Data> {
-        var reader = try await PastReader(client, Subtree(text: String(rawBytes: prefix)))
+        var reader = try await HistoryReader(client, Subtree(text: String(rawBytes: prefix)))
         return Set((try? await reader.state(at: .revision(revision)))?.pairs.keys.map { $0 } ?? [])
     }
 }

@@ -13,20 +13,20 @@ struct Rollouts {
         var revision: Int64
         var values: [Etcd.KeyValue] = []
         /// The failure reports for the rollout's current version.
-        var refusals: [(instance: String, reason: String)] = []
+        var failures: [(instance: String, reason: String)] = []
         /// The store's revision when this was read.
         var readAt: Int64 = 0
 
-        var isStopped: Bool { rollout.stopsOnRefusal && !refusals.isEmpty }
+        var isStopped: Bool { rollout.stopsOnFailure && !failures.isEmpty }
     }
 
     /// All rollouts and subscriber statuses.
     struct State {
         var entries: [Entry] = []
-        var reports: [InstanceReport] = []
+        var reports: [SubscriberStatus] = []
 
         /// The rollouts and statuses that overlap a prefix.
-        func about(_ prefix: [UInt8]) -> State {
+        func overlapping(_ prefix: [UInt8]) -> State {
             func meets(_ other: [UInt8]) -> Bool {
                 other.starts(with: prefix) || prefix.starts(with: other)
             }
@@ -41,7 +41,7 @@ struct Rollouts {
     init(_ client: KVClient) { self.client = client }
 
     static func target(_ text: String) throws(CommandFailure) -> RolloutTarget {
-        do throws(InstanceIdentity.Fault) {
+        do throws(Subscriber.Fault) {
             return try RolloutTarget(text)
         } catch {
             throw .usage("--to: \(error)")
@@ -71,21 +71,21 @@ struct Rollouts {
                     state.entries[place].values.append(pair)
                 }
             case .refusal(_, let instance):
-                guard let refusal = Refusal(stored: [UInt8](pair.value)),
-                    let place = state.entries.firstIndex(where: { $0.revision == refusal.rollout })
+                guard let failure = RolloutFailure(stored: [UInt8](pair.value)),
+                    let place = state.entries.firstIndex(where: { $0.revision == failure.rollout })
                 else { continue }
-                state.entries[place].refusals.append((instance, refusal.reason))
+                state.entries[place].failures.append((instance, failure.reason))
             case .record, nil: break
             }
         }
         state.reports = try await client.state(of: .prefix(ReservedKeys.instances)).pairs
-            .compactMap { InstanceReport($0) }
+            .compactMap { SubscriberStatus($0) }
         return state
     }
 
     /// Finds the rollout for a prefix argument.
     func find(_ text: String) async throws -> Entry {
-        let prefix = FolderPrefix(text.rawBytes).bytes
+        let prefix = DirectoryPrefix(text.rawBytes).bytes
         let entries = try await state().entries
         guard let entry = entries.first(where: { $0.rollout.prefix == prefix }) else {
             let others = entries.map { String(rawBytes: $0.rollout.prefix) }
@@ -101,8 +101,9 @@ struct Rollouts {
     /// Fails if another rollout overlaps the prefix.
     ///
     /// - Parameter revision: identifies the caller's own rollout, which is ignored.
-    func checkFree(_ prefix: [UInt8], for revision: Int64 = 0) async throws {
-        for entry in try await state().about(prefix).entries where entry.revision != revision {
+    func checkNoOverlap(_ prefix: [UInt8], for revision: Int64 = 0) async throws {
+        for entry in try await state().overlapping(prefix).entries where entry.revision != revision
+        {
             let other = String(rawBytes: entry.rollout.prefix)
             throw CommandFailure(
                 "a rollout for \(other) is already in progress; end it first: "
@@ -115,10 +116,10 @@ struct Rollouts {
     /// Warns if no running subscriber receives a rollout's values, so that it tests nothing.
     func warnIfUnmatched(_ rollout: Rollout) async {
         // The rollout is in effect; a failed read must not report it as failed.
-        guard let reports = try? await state().about(rollout.prefix).reports,
-            !reports.contains(where: { rollout.target.includes($0.instance, salt: rollout.salt) })
+        guard let reports = try? await state().overlapping(rollout.prefix).reports,
+            !reports.contains(where: { rollout.target.includes($0.subscriber, salt: rollout.salt) })
         else { return }
-        let count = Set(reports.map(\.instance.name)).count
+        let count = Set(reports.map(\.subscriber.name)).count
         let prefix = String(rawBytes: rollout.prefix).shellQuoted
         Output.note(
             "kvctl: warning: \(rollout.target) matches no subscriber; "
@@ -144,7 +145,7 @@ struct Rollouts {
         do {
             // Check again, because a rollout for an overlapping prefix may have started
             // concurrently.
-            try await checkFree(rollout.prefix, for: draft.revision)
+            try await checkNoOverlap(rollout.prefix, for: draft.revision)
         } catch {
             // Delete only the record. Any staged values belong to the other rollout.
             try? await end(draft, with: [Self.deletion(.key(Rollout.recordKey(rollout.prefix)))])
@@ -163,7 +164,7 @@ struct Rollouts {
                 if let failure { failures.append(failure) }
             }
             // Print each distinct error once.
-            for failure in Set(failures).sorted() { Output.complain(failure) }
+            for failure in Set(failures).sorted() { Output.printError(failure) }
             guard failures.isEmpty else {
                 throw CommandFailure(
                     "could not stage \(Words.count(failures.count, "value")), so the rollout was not started"
@@ -222,14 +223,15 @@ struct Rollouts {
 
     @discardableResult
     func change(_ request: Etcd.TxnRequest) async throws -> Int64 {
-        let answer = try await writing(check: "kvctl rollout status") { () throws(KVClientError) in
+        let response = try await writing(check: "kvctl rollout status") {
+            () throws(KVClientError) in
             try await client.txn(request)
         }
-        guard answer.succeeded else {
+        guard response.succeeded else {
             throw CommandFailure(
                 "another client changed the rollout concurrently; check kvctl rollout status")
         }
-        return answer.header.revision
+        return response.header.revision
     }
 
     private static func deletion(_ range: KeyRange) -> Etcd.RequestOp {
@@ -258,7 +260,7 @@ struct Rollouts {
         let prefix = entry.rollout.prefix
         return [
             deletion(.key(Rollout.recordKey(prefix))), deletion(of: entry.rollout),
-            deletion(.prefix(Rollout.refusalKey(prefix))),
+            deletion(.prefix(Rollout.failureKey(prefix))),
         ]
     }
 }

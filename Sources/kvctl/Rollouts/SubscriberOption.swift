@@ -15,16 +15,16 @@ struct SubscriberOption: ParsableArguments {
                 + "\"$\(variable)\".", valueName: "name[,label=value…]"))
     var text: String?
 
-    static func identity(_ text: String) throws(CommandFailure) -> InstanceIdentity {
-        do throws(InstanceIdentity.Fault) {
-            return try InstanceIdentity(text)
+    static func identity(_ text: String) throws(CommandFailure) -> Subscriber {
+        do throws(Subscriber.Fault) {
+            return try Subscriber(text)
         } catch {
             throw .usage("--as: \(error)")
         }
     }
 
     static func warnOfStableValues(_ error: KVClientError) {
-        Output.complain("cannot read rollouts, so these are the stable values: \(error)")
+        Output.printError("cannot read rollouts, so these are the stable values: \(error)")
     }
 
     /// Runs a request that reads `keys` in key order, as the subscriber if there is one.

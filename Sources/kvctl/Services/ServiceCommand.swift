@@ -26,7 +26,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        var keys: InstanceKeys { InstanceKeys(folder: instances) }
+        var keys: InstanceKeys { InstanceKeys(prefix: instances) }
 
         /// A command line that addresses the same cluster and prefix.
         func suggestion(_ words: String...) -> String {

@@ -6,7 +6,7 @@ struct PrefixSizes {
     /// A directory, or one large key.
     struct Entry: Equatable {
         var name: [UInt8]
-        var isFolder: Bool
+        var isDirectory: Bool
         var keyCount: Int64 = 0
         var byteCount: Int64 = 0
     }
@@ -32,7 +32,7 @@ struct PrefixSizes {
 
     /// - Parameter prefix: the common prefix of all keys.
     init(prefix: [UInt8]) {
-        total = Entry(name: prefix, isFolder: true)
+        total = Entry(name: prefix, isDirectory: true)
         open = [total]
     }
 
@@ -41,7 +41,7 @@ struct PrefixSizes {
         while let last = open.last, open.count > 1, !key.starts(with: last.name) { close() }
         var start = open[open.count - 1].name.count
         while open.count < Self.maxDepth, let slash = key[start...].firstIndex(of: Self.slash) {
-            open.append(Entry(name: Array(key[...slash]), isFolder: true))
+            open.append(Entry(name: Array(key[...slash]), isDirectory: true))
             start = slash + 1
         }
         open[open.count - 1].keyCount += 1
@@ -50,15 +50,15 @@ struct PrefixSizes {
         total.byteCount += byteCount
         // A key that ends in a slash is represented by its directory.
         if key.last != Self.slash {
-            remember(Entry(name: key, isFolder: false, keyCount: 1, byteCount: byteCount))
+            remember(Entry(name: key, isDirectory: false, keyCount: 1, byteCount: byteCount))
         }
     }
 
     private mutating func close() {
-        let folder = open.removeLast()
-        open[open.count - 1].keyCount += folder.keyCount
-        open[open.count - 1].byteCount += folder.byteCount
-        remember(folder)
+        let directory = open.removeLast()
+        open[open.count - 1].keyCount += directory.keyCount
+        open[open.count - 1].byteCount += directory.byteCount
+        remember(directory)
     }
 
     private mutating func remember(_ entry: Entry) {
@@ -82,11 +82,11 @@ struct PrefixSizes {
         var outermost: [Entry] = []
         for entry in sizes.finished {
             var inner = outermost.endIndex
-            while inner > 0, entry.isFolder, outermost[inner - 1].name.starts(with: entry.name) {
+            while inner > 0, entry.isDirectory, outermost[inner - 1].name.starts(with: entry.name) {
                 inner -= 1
             }
             let known = outermost[inner...].reduce(0) { $0 + $1.byteCount }
-            let part = entry.isFolder ? Self.shownPart : Self.shownKeyPart
+            let part = entry.isDirectory ? Self.shownPart : Self.shownKeyPart
             guard (entry.byteCount - known) * part >= total.byteCount else { continue }
             outermost.removeSubrange(inner...)
             outermost.append(entry)
@@ -97,7 +97,7 @@ struct PrefixSizes {
         var rest = total
         for entry in shown {
             let isInside = shown.contains {
-                $0.isFolder && $0 != entry && entry.name.starts(with: $0.name)
+                $0.isDirectory && $0 != entry && entry.name.starts(with: $0.name)
             }
             if isInside { continue }
             rest.keyCount -= entry.keyCount

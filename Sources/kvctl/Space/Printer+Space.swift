@@ -33,9 +33,9 @@ struct SpaceRemedy {
         for entry in entries {
             // Do not suggest deleting a whole directory if a part of it is listed.
             let isOuter = entries.contains { $0 != entry && $0.name.starts(with: entry.name) }
-            if isOuter, entry.isFolder { continue }
+            if isOuter, entry.isDirectory { continue }
             let name = String(rawBytes: entry.name).shellQuoted
-            let flag = entry.isFolder ? "--prefix " : ""
+            let flag = entry.isDirectory ? "--prefix " : ""
             remedies.append(
                 SpaceRemedy(
                     command: complete("kvctl del \(flag)\(name)"), byteCount: entry.byteCount))
@@ -77,7 +77,9 @@ extension Printer {
             ],
             row("in use", report.usedBytes), row("  keys", report.keyBytes),
             row("  history", report.historyBytes), row("  leases", report.leaseBytes),
-        ] + (report.keptBytes.map { [row("change history (outside the quota)", $0)] } ?? [])
+        ]
+            + (report.changeHistoryBytes.map { [row("change history (outside the quota)", $0)] }
+                ?? [])
     }
 
     private func rows(_ prefixes: PrefixReport?, of report: SpaceReport) -> [[String]] {
@@ -136,7 +138,7 @@ extension Printer {
     ) -> JSON {
         func json(_ entry: PrefixSizes.Entry) -> JSON {
             JSONObject {
-                Self.addText(entry.isFolder ? "prefix" : "key", entry.name, to: &$0)
+                Self.addText(entry.isDirectory ? "prefix" : "key", entry.name, to: &$0)
                 $0.add("bytes", .integer(entry.byteCount))
                 $0.add("keys", .integer(entry.keyCount))
             }.json
@@ -146,7 +148,7 @@ extension Printer {
                 ("quota", report.quotaBytes), ("inUse", report.usedBytes),
                 ("keys", report.keyBytes),
                 ("history", report.historyBytes), ("leases", report.leaseBytes),
-                ("kept", report.keptBytes),
+                ("kept", report.changeHistoryBytes),
             ] {
                 $0.add(name, bytes.map(JSON.integer) ?? .null)
             }

@@ -51,7 +51,7 @@ struct SpaceCommand: AsyncParsableCommand {
 
     /// The status of the most up-to-date member.
     private func newestStatus(_ client: KVClient) async throws -> Etcd.StatusResponse {
-        let answers = await withTaskGroup(of: Result<Etcd.StatusResponse, KVClientError>.self) {
+        let responses = await withTaskGroup(of: Result<Etcd.StatusResponse, KVClientError>.self) {
             group in
             for index in client.endpoints.indices {
                 group.addTask {
@@ -64,8 +64,8 @@ struct SpaceCommand: AsyncParsableCommand {
             }
             return await group.reduce(into: []) { $0.append($1) }
         }
-        let newest = answers.compactMap { try? $0.get() }
+        let newest = responses.compactMap { try? $0.get() }
             .max { $0.raftAppliedIndex < $1.raftAppliedIndex }
-        return try newest ?? answers[0].get()
+        return try newest ?? responses[0].get()
     }
 }

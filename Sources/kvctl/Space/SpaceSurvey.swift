@@ -19,7 +19,7 @@ struct SpaceReport {
     var historyBytes: Int64?
     var leaseBytes: Int64?
     /// The size of the change history, which is outside the quota.
-    var keptBytes: Int64?
+    var changeHistoryBytes: Int64?
     var revision: Int64
     /// Whether the server is Martlet, which compacts automatically and needs no defragmentation.
     var isMartlet: Bool
@@ -32,7 +32,7 @@ struct SpaceReport {
         usedBytes = status.dbSize
         historyBytes = report.historyBytes.map { Int64(clamping: $0) }
         leaseBytes = report.leaseBytes.map { Int64(clamping: $0) }
-        keptBytes = report.keptBytes.map { Int64(clamping: $0) }
+        changeHistoryBytes = report.keptBytes.map { Int64(clamping: $0) }
         revision = status.header.revision
         isMartlet = report.version != nil
     }
@@ -58,8 +58,8 @@ struct SpaceSurvey {
     /// The target size of a page. It is only an estimate, based on the previous page's values.
     private static let pageBytes: Int64 = 1 << 20
     private static let firstPageKeys: Int64 = 32
-    private static let mostPageKeys: Int64 = 512
-    private static let longestRest = Duration.seconds(1)
+    private static let maxPageKeys: Int64 = 512
+    private static let maxPause = Duration.seconds(1)
 
     let client: KVClient
     let prefix: [UInt8]
@@ -91,8 +91,8 @@ struct SpaceSurvey {
             progress(sizes.total)
             let average = max((sizes.total.byteCount - before) / Int64(page.count), 1)
             scan.request.limit = min(
-                max(Self.pageBytes / average, 1), scan.request.limit * 4, Self.mostPageKeys)
-            try await Task.sleep(for: min(ContinuousClock.now - started, Self.longestRest))
+                max(Self.pageBytes / average, 1), scan.request.limit * 4, Self.maxPageKeys)
+            try await Task.sleep(for: min(ContinuousClock.now - started, Self.maxPause))
         }
     }
 

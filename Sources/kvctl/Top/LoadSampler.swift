@@ -18,13 +18,13 @@ struct LoadSample: Sendable {
 
 /// Samples the load of all members. It keeps its connections, so that it logs in only once.
 actor LoadSampler {
-    private struct Answer: Sendable {
+    private struct Response: Sendable {
         var status: Etcd.StatusResponse
         var time: ContinuousClock.Instant
         var members: [Etcd.Member]
     }
 
-    private typealias Answers = [String: Result<Answer, KVClientError>]
+    private typealias Responses = [String: Result<Response, KVClientError>]
 
     private let configuration: KVClientConfiguration
     private var clients: [String: KVClient] = [:]
@@ -42,17 +42,17 @@ actor LoadSampler {
 
     /// One sample for each member, and one for each given endpoint that leads to none of them.
     func sample() async -> [LoadSample] {
-        var answers: Answers = await ask(endpoints)
-        let responses: [Answer] = endpoints.compactMap { try? answers[Self.place($0)]?.get() }
+        var answers: Responses = await query(endpoints)
+        let responses: [Response] = endpoints.compactMap { try? answers[Self.address($0)]?.get() }
         clusterID = clusterID ?? responses.first?.status.header.clusterID
-        let newest: Answer? =
+        let newest: Response? =
             responses
             .filter { $0.status.header.clusterID == clusterID && !$0.members.isEmpty }
             .max { $0.status.raftAppliedIndex < $1.status.raftAppliedIndex }
         members = newest?.members.sorted { ($0.name, $0.id) < ($1.name, $1.id) } ?? members
-        let further: Answers = await ask(endpoints.filter { answers[Self.place($0)] == nil })
+        let further: Responses = await query(endpoints.filter { answers[Self.address($0)] == nil })
         answers.merge(further) { first, _ in first }
-        let wanted: Set<String> = Set(endpoints.map(Self.place))
+        let wanted: Set<String> = Set(endpoints.map(Self.address))
         for place in clients.keys.filter({ !wanted.contains($0) }) {
             await clients.removeValue(forKey: place)?.shutdown()
         }
@@ -63,56 +63,56 @@ actor LoadSampler {
     private var endpoints: [Endpoint] {
         var seen: Set<String> = []
         return (configuration.endpoints + members.flatMap(Self.endpoints))
-            .filter { seen.insert(Self.place($0)).inserted }
+            .filter { seen.insert(Self.address($0)).inserted }
     }
 
     private static func endpoints(of member: Etcd.Member) -> [Endpoint] {
         member.clientUrls.compactMap { try? Endpoint($0) }
     }
 
-    private static func place(_ endpoint: Endpoint) -> String {
+    private static func address(_ endpoint: Endpoint) -> String {
         "\(endpoint.host) \(endpoint.port)"
     }
 
-    private func ask(_ endpoints: [Endpoint]) async -> Answers {
-        let targets: [(String, KVClient)] = endpoints.map { (Self.place($0), client(for: $0)) }
-        return await withTaskGroup(of: (String, Result<Answer, KVClientError>).self) { group in
-            for (place, client) in targets { group.addTask { (place, await Self.ask(client)) } }
-            var answers: Answers = [:]
-            for await (place, result) in group { answers[place] = result }
-            return answers
+    private func query(_ endpoints: [Endpoint]) async -> Responses {
+        let targets: [(String, KVClient)] = endpoints.map { (Self.address($0), client(for: $0)) }
+        return await withTaskGroup(of: (String, Result<Response, KVClientError>).self) { group in
+            for (place, client) in targets { group.addTask { (place, await Self.query(client)) } }
+            var responses: Responses = [:]
+            for await (place, result) in group { responses[place] = result }
+            return responses
         }
     }
 
     private func client(for endpoint: Endpoint) -> KVClient {
-        if let client = clients[Self.place(endpoint)] { return client }
+        if let client = clients[Self.address(endpoint)] { return client }
         var own: KVClientConfiguration = configuration
         own.endpoints = [endpoint]
         let client: KVClient = KVClient(own)
-        clients[Self.place(endpoint)] = client
+        clients[Self.address(endpoint)] = client
         return client
     }
 
-    private static func ask(_ client: KVClient) async -> Result<Answer, KVClientError> {
+    private static func query(_ client: KVClient) async -> Result<Response, KVClientError> {
         do throws(KVClientError) {
             let status: Etcd.StatusResponse = try await client.statusWithClients(at: 0)
             let time: ContinuousClock.Instant = .now
             let members: [Etcd.Member] = try await client.memberList(linearizable: false).members
-            return .success(Answer(status: status, time: time, members: members))
+            return .success(Response(status: status, time: time, members: members))
         } catch {
             return .failure(error)
         }
     }
 
-    private func sample(of member: Etcd.Member, in answers: Answers) -> LoadSample {
-        let own: Answer? = answers.values.compactMap { try? $0.get() }.first {
+    private func sample(of member: Etcd.Member, in responses: Responses) -> LoadSample {
+        let own: Response? = responses.values.compactMap { try? $0.get() }.first {
             $0.status.header.memberID == member.id && $0.status.header.clusterID == clusterID
         }
-        let listed: Result<Answer, KVClientError>? = Self.endpoints(of: member).first
-            .flatMap { answers[Self.place($0)] }
+        let listed: Result<Response, KVClientError>? = Self.endpoints(of: member).first
+            .flatMap { responses[Self.address($0)] }
         let outcome: LoadSample.Outcome =
             switch (own, listed) {
-            case (let answer?, _): .reported(answer.status.report, at: answer.time)
+            case (let response?, _): .reported(response.status.report, at: response.time)
             case (nil, .failure(let error)?): Self.outcome(of: error)
             case (nil, .success?): .failed(cause: "another member responds at its client URL")
             case (nil, nil): .failed(cause: "it has not announced a client URL")
@@ -120,15 +120,15 @@ actor LoadSampler {
         return LoadSample(id: member.id, name: MemberState(member: member).name, outcome: outcome)
     }
 
-    private func strays(in answers: Answers) -> [LoadSample] {
-        var seen: Set<String> = Set(members.flatMap(Self.endpoints).map(Self.place))
-        return configuration.endpoints.filter { seen.insert(Self.place($0)).inserted }
+    private func strays(in responses: Responses) -> [LoadSample] {
+        var seen: Set<String> = Set(members.flatMap(Self.endpoints).map(Self.address))
+        return configuration.endpoints.filter { seen.insert(Self.address($0)).inserted }
             .compactMap { endpoint in
                 let outcome: LoadSample.Outcome
-                switch answers[Self.place(endpoint)] {
+                switch responses[Self.address(endpoint)] {
                 case .failure(let error)?: outcome = Self.outcome(of: error)
-                case .success(let answer)?:
-                    let header: Etcd.ResponseHeader = answer.status.header
+                case .success(let response)?:
+                    let header: Etcd.ResponseHeader = response.status.header
                     let isListed: Bool = members.contains { $0.id == header.memberID }
                     if header.clusterID == clusterID, isListed { return nil }
                     outcome = .failed(cause: "the server there is not a member of this cluster")

@@ -28,7 +28,7 @@ struct TopCommand: AsyncParsableCommand {
     var limit: Int?
 
     @Option(help: "Time between the samples from which rates are calculated.")
-    var interval: DurationText = DurationText(.seconds(1))
+    var interval: DurationArgument = DurationArgument(.seconds(1))
 
     @Flag(help: "Print one report, also on a terminal.")
     var once: Bool = false
@@ -47,7 +47,7 @@ struct TopCommand: AsyncParsableCommand {
     func run() async throws {
         let sampler: LoadSampler = try LoadSampler(globals)
         let first: [LoadSample] = await sampler.sample()
-        try requireAnswer(first)
+        try requireResponse(first)
         if !once, globals.writeOut != .json, FullScreen.isAvailable {
             return try await showLive(sampler, after: first)
         }
@@ -69,7 +69,7 @@ struct TopCommand: AsyncParsableCommand {
     }
 
     /// Fails unless a member has responded.
-    private func requireAnswer(_ samples: [LoadSample]) throws(CommandFailure) {
+    private func requireResponse(_ samples: [LoadSample]) throws(CommandFailure) {
         var denial: String?
         var causes: [String] = []
         for sample in samples {
@@ -106,7 +106,9 @@ struct TopCommand: AsyncParsableCommand {
                 earlier = later
             }
         }
-        let arrival: CaughtSignals.Arrival? = await signals.arrivals.first { $0.asksForEnd }
+        let arrival: CaughtSignals.Arrival? = await signals.arrivals.first {
+            $0.requestsTermination
+        }
         refresh.cancel()
         // No frame may be drawn after the screen is restored.
         _ = await refresh.result

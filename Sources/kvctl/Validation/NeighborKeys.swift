@@ -12,7 +12,7 @@ struct NeighborKeys {
 
     init(of prefix: [UInt8]) {
         self.prefix = prefix
-        endsInName = FolderPrefix(prefix).isCompleted
+        endsInName = DirectoryPrefix(prefix).hasAddedSlash
     }
 
     mutating func consider(_ key: some Collection<UInt8>) {

@@ -5,7 +5,7 @@ import FoundationEssentials
 import JSONCoding
 import KVClient
 import Settings
-import ValueRules
+import Validation
 
 /// `kvctl rules …`.
 struct RulesCommand: AsyncParsableCommand {
@@ -73,7 +73,7 @@ struct RulesCommand: AsyncParsableCommand {
             var text = rule.joined(separator: " ")
             if let file {
                 let argument = try TextLines.text(try FileIO.read(file), of: file)
-                let isTooLarge = "exact \(text) \(argument)".utf8.count > RuleBounds.ruleBytes
+                let isTooLarge = "exact \(text) \(argument)".utf8.count > ValidationLimits.ruleBytes
                 let isSchema = text.hasSuffix("schema")
                 text +=
                     " " + (isSchema && isTooLarge ? Self.withoutIndentation(argument) : argument)
@@ -84,7 +84,7 @@ struct RulesCommand: AsyncParsableCommand {
             for warning in rule.warnings { Output.note("kvctl: warning: \(warning)") }
             let client = try globals.makeClient(reason: reason)
             if rule.isExact, let old = try? await client.get(ReservedKeys.rules + prefix),
-                (try? ValueRule([UInt8](old.value)))?.isExact == false
+                (try? ValidationRule([UInt8](old.value)))?.isExact == false
             {
                 Output.note(
                     "kvctl: this replaces the rule for all keys with the prefix "
@@ -101,7 +101,7 @@ struct RulesCommand: AsyncParsableCommand {
             var rules = try await StoredRules.read(client)
             rules.set(rule, for: prefix)
             var neighbors = NeighborKeys(of: prefix)
-            let count = try await RuleBreakers.list(
+            let count = try await RuleViolations.list(
                 in: rule.isExact ? .key(prefix) : .prefix(prefix), rules, client, globals.printer,
                 after: [("prefix", .base64(prefix)), ("rule", .string(rule.text))]
             ) { key in
@@ -127,7 +127,7 @@ struct RulesCommand: AsyncParsableCommand {
                 .map { $0.drop { $0 == " " || $0 == "\t" } }.joined(separator: "\n")
         }
 
-        private func storedPrefix(of rule: ValueRule) throws(CommandFailure) -> [UInt8] {
+        private func storedPrefix(of rule: ValidationRule) throws(CommandFailure) -> [UInt8] {
             if rule.isExact, dir { throw .usage("--exact and --dir are mutually exclusive") }
             if prefix.isEmpty, rule.isExact || dir {
                 throw .usage(
@@ -137,9 +137,9 @@ struct RulesCommand: AsyncParsableCommand {
             return dir && bytes.last != UInt8(ascii: "/") ? bytes + [UInt8(ascii: "/")] : bytes
         }
 
-        private static func rule(_ text: [UInt8]) throws(CommandFailure) -> ValueRule {
-            do throws(RuleFault) {
-                return try ValueRule(text)
+        private static func rule(_ text: [UInt8]) throws(CommandFailure) -> ValidationRule {
+            do throws(InvalidRuleError) {
+                return try ValidationRule(text)
             } catch {
                 throw CommandFailure.usage("invalid rule: \(error)")
             }
@@ -200,7 +200,7 @@ struct RulesCommand: AsyncParsableCommand {
             } else if let value {
                 text = value == "-" ? try FileIO.readStandardInput() : value.rawBytes
             } else {
-                let count = try await RuleBreakers.list(
+                let count = try await RuleViolations.list(
                     in: .prefix(key.rawBytes), rules, client, globals.printer)
                 if count > 0 {
                     throw CommandFailure(
@@ -245,14 +245,15 @@ struct RulesCommand: AsyncParsableCommand {
             }
             var request = Etcd.DeleteRangeRequest()
             request.key = Data(ReservedKeys.rules + (listed?.prefix ?? prefix.rawBytes))
-            let answer = try await writing(check: "kvctl rules list") { () throws(KVClientError) in
+            let response = try await writing(check: "kvctl rules list") {
+                () throws(KVClientError) in
                 try await client.delete(request)
             }
-            guard answer.deleted > 0 else {
+            guard response.deleted > 0 else {
                 throw CommandFailure(
                     "\"\(prefix)\" has no rule; kvctl rules list shows the prefixes that have one")
             }
-            Output.write(globals.printer.done("OK", answer.header))
+            Output.write(globals.printer.done("OK", response.header))
         }
     }
 }

@@ -3,7 +3,7 @@ import EtcdWire
 import FoundationEssentials
 import JSONCoding
 import KVClient
-import ValueRules
+import Validation
 
 /// The cluster's validation rules.
 enum StoredRules {
@@ -21,7 +21,7 @@ enum StoredRules {
         var count = 0
         for (key, value) in values {
             guard let fault = rules.check(value, for: key) else { continue }
-            Output.complain("\(String(rawBytes: key)): \(fault)")
+            Output.printError("\(String(rawBytes: key)): \(fault)")
             count += 1
         }
         if count > 0 { throw failure(count) }
@@ -31,16 +31,16 @@ enum StoredRules {
     private static func checkByServer(
         _ values: some Sequence<(key: [UInt8], value: [UInt8])>, _ client: KVClient
     ) async throws {
-        let faults: [Etcd.ValueFault]
+        let faults: [Etcd.ValidationFailure]
         do throws(KVClientError) {
-            faults = try await client.refusals(of: Array(values))
+            faults = try await client.validate(Array(values))
         } catch {
             // etcd has no validation rules, and an older Martlet validates only on write.
             guard error.kind == .refused(.unimplemented) else { throw error }
             return
         }
         for fault in faults {
-            Output.complain("\(String(rawBytes: [UInt8](fault.key))): \(fault.reason)")
+            Output.printError("\(String(rawBytes: [UInt8](fault.key))): \(fault.reason)")
         }
         if !faults.isEmpty { throw failure(faults.count) }
     }
@@ -56,8 +56,8 @@ enum StoredRules {
         return RuleSet(
             try pairs.map { pair in
                 let prefix = [UInt8](pair.key.dropFirst(ReservedKeys.rules.count))
-                do throws(RuleFault) {
-                    return (prefix, try ValueRule([UInt8](pair.value)))
+                do throws(InvalidRuleError) {
+                    return (prefix, try ValidationRule([UInt8](pair.value)))
                 } catch {
                     throw CommandFailure(
                         "the rule for \(String(decoding: prefix, as: UTF8.self)) is invalid: \(error)"
@@ -68,7 +68,7 @@ enum StoredRules {
 }
 
 /// Finds stored values that violate their validation rule.
-enum RuleBreakers {
+enum RuleViolations {
     private static let pageKeys: Int64 = 1_000
 
     /// Prints the violations and returns their number. JSON output is one object, which starts with

@@ -23,12 +23,12 @@ struct ExpandedSettings {
         }
     }
 
-    private let format: KeptFile.Format
+    private let format: SyncedFile.Format
     private var entries: [Entry] = []
     /// Indexes into `entries`, by variable name or, for JSON, by path.
     private var positions: [[UInt8]: Int] = [:]
 
-    init(_ format: KeptFile.Format) { self.format = format }
+    init(_ format: SyncedFile.Format) { self.format = format }
 
     var pairs: [(name: [UInt8], value: [UInt8])] { entries.map { ($0.name, $0.value) } }
 
@@ -94,7 +94,7 @@ struct ExpandedSettings {
     private static func variable(for entry: Entry, directoryBytes: Int) throws(CommandFailure)
         -> [UInt8]
     {
-        var name = KeptFile.variable(entry.name.filter { $0 != UInt8(ascii: "]") })
+        var name = SyncedFile.variable(entry.name.filter { $0 != UInt8(ascii: "]") })
         guard entry.name.allSatisfy({ $0 < 0x80 }),
             name.contains(where: { $0 != UInt8(ascii: "_") })
         else {

@@ -62,26 +62,26 @@ struct PendingChanges {
 /// Passes changes from the watch to the runner, with backpressure on the watch.
 actor ChangeQueue {
     private var pending = PendingChanges()
-    private var taker: CheckedContinuation<Void, Never>?
-    private var giver: CheckedContinuation<Void, Never>?
+    private var consumer: CheckedContinuation<Void, Never>?
+    private var producer: CheckedContinuation<Void, Never>?
     private var failure: KVClientError?
 
-    func give(_ events: [Etcd.Event]) async {
+    func enqueue(_ events: [Etcd.Event]) async {
         while pending.isFull {
-            await withCheckedContinuation { giver = $0 }
+            await withCheckedContinuation { producer = $0 }
         }
         pending.add(events)
-        wakeTaker()
+        wakeConsumer()
     }
 
-    func give(state: ChangeBatch) {
+    func enqueue(state: ChangeBatch) {
         pending.add(state: state)
-        wakeTaker()
+        wakeConsumer()
     }
 
     func fail(_ error: KVClientError) {
         failure = error
-        wakeTaker()
+        wakeConsumer()
     }
 
     /// Waits for the next batch. With `debounce`, waits that much longer and merges all pending
@@ -89,14 +89,14 @@ actor ChangeQueue {
     func take(debounce: Duration?) async throws -> ChangeBatch {
         while pending.isEmpty {
             if let failure { throw failure }
-            await withCheckedContinuation { taker = $0 }
+            await withCheckedContinuation { consumer = $0 }
         }
         if let debounce { try await Task.sleep(for: debounce) }
         guard let batch = pending.next(merging: debounce != nil) else {
             preconditionFailure("the queue has more than one consumer")
         }
-        giver?.resume()
-        giver = nil
+        producer?.resume()
+        producer = nil
         return batch
     }
 
@@ -104,8 +104,8 @@ actor ChangeQueue {
         pending.putBack(batch)
     }
 
-    private func wakeTaker() {
-        taker?.resume()
-        taker = nil
+    private func wakeConsumer() {
+        consumer?.resume()
+        consumer = nil
     }
 }

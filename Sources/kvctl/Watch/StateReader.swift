@@ -43,8 +43,10 @@ struct StateReader {
             do {
                 return try await read()
             } catch {
-                guard let failure = error as? KVClientError, failure.mayPass else { throw error }
-                if !hasComplained { Output.complain("\(failure); retrying") }
+                guard let failure = error as? KVClientError, failure.isRetryable else {
+                    throw error
+                }
+                if !hasComplained { Output.printError("\(failure); retrying") }
                 hasComplained = true
                 try await Task.sleep(for: Self.pauseAfterFailure)
             }
@@ -52,8 +54,8 @@ struct StateReader {
     }
 
     /// Call after a cluster rebuild, when equal revisions no longer imply equal values.
-    mutating func distrust() {
-        tracker.distrust()
+    mutating func invalidate() {
+        tracker.invalidate()
     }
 
     /// Records the events that the watch delivered.
@@ -67,7 +69,7 @@ struct KeyTracker {
     private var modRevisions: [Data: Int64] = [:]
 
     /// Marks every known key as changed for the next `replace`.
-    mutating func distrust() {
+    mutating func invalidate() {
         for key in modRevisions.keys { modRevisions[key] = 0 }
     }
 

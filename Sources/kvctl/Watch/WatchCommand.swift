@@ -74,10 +74,10 @@ struct WatchCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             "Subscribe to rollouts with this name and these labels.",
             valueName: "name[,label=value…]"))
-    var instance: String?
+    var subscriber: String?
 
     @Option(help: "Wait this long after a change, and merge further changes into one run.")
-    var debounce: DurationText?
+    var debounce: DurationArgument?
 
     @Option(help: "When the command fails: retry at the next change, or stop.")
     var onError = WatchRunner.FailurePolicy.retry
@@ -88,7 +88,7 @@ struct WatchCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        if instance != nil, rev != 0 || prevKv || progressNotify {
+        if subscriber != nil, rev != 0 || prevKv || progressNotify {
             throw ValidationError(
                 "--as starts from the current state; omit --rev, --prev-kv and --progress-notify"
             )
@@ -108,12 +108,13 @@ struct WatchCommand: AsyncParsableCommand {
         }
     }
 
-    private var files: [KeptFile] {
+    private var files: [SyncedFile] {
         let prefix = range.prefix ? range.key.rawBytes : []
         let expansion =
-            expand ? KeptFile.Expansion(watchedKey: range.key.rawBytes, defaultFormat: format) : nil
-        return [(env, KeptFile.Format.variables), (json, .json)].compactMap { path, format in
-            path.map { KeptFile($0, format, prefix: prefix, expansion: expansion) }
+            expand
+            ? SyncedFile.Expansion(watchedKey: range.key.rawBytes, defaultFormat: format) : nil
+        return [(env, SyncedFile.Format.variables), (json, .json)].compactMap { path, format in
+            path.map { SyncedFile($0, format, prefix: prefix, expansion: expansion) }
         }
     }
 
@@ -127,13 +128,14 @@ struct WatchCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let reader = try instance.map { try WatchingInstance($0, client, of: range) }
+        let reader = try subscriber.map { try WatchSubscriber($0, client, of: range) }
         // The hint must not delay the start of the watch.
         let hint = Task { [range] in await range.noteNoMatch(client) }
         defer { hint.cancel() }
         guard command.isEmpty, files.isEmpty else {
             let runner = WatchRunner(
-                client: client, options: options, instance: reader, files: files, command: command,
+                client: client, options: options, subscriber: reader, files: files,
+                command: command,
                 runsInitially: initial, debounce: debounce?.duration, onFailure: onError)
             let status = try await runner.run()
             throw CommandFailure("", status: status)
@@ -142,12 +144,12 @@ struct WatchCommand: AsyncParsableCommand {
         try await show(reader)
     }
 
-    private func show(_ instance: WatchingInstance) async throws {
+    private func show(_ instance: WatchSubscriber) async throws {
         try await instance.follow { batch in
             if !batch.events.isEmpty {
                 Output.write(globals.printer.watch(batch.events, revision: batch.revision))
             }
-            await instance.runs(batch.revision)
+            await instance.reportApplied(batch.revision)
         }
     }
 
@@ -164,7 +166,7 @@ struct WatchCommand: AsyncParsableCommand {
                 if progressNotify { Output.note("progress notify: \(revision)") }
             case .interrupted(let error):
                 isInterrupted = true
-                Output.complain("\(error); retrying")
+                Output.printError("\(error); retrying")
             case .compacted(let revision):
                 if let rebuilt = await watch.rebuilt {
                     try await showState(rebuilt, of: watch)

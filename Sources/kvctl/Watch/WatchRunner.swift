@@ -15,9 +15,9 @@ struct WatchRunner {
     let client: KVClient
     let options: WatchOptions
     /// The rollout subscriber, with `--as`.
-    let instance: WatchingInstance?
+    let subscriber: WatchSubscriber?
     /// The files to write before each run of the command.
-    let files: [KeptFile]
+    let files: [SyncedFile]
     /// Empty if there is no command.
     let command: [String]
     let runsInitially: Bool
@@ -37,15 +37,15 @@ struct WatchRunner {
         let runner = Task { try await runCommands(from: queue, current) }
         let ending = Task {
             for await signal in signals.arrivals {
-                await current.take(signal)
-                guard signal.asksForEnd else { continue }
+                await current.forward(signal)
+                guard signal.requestsTermination else { continue }
                 runner.cancel()
                 await queue.fail(.init(.cancelled, cause: "terminated by signal \(signal.number)"))
             }
         }
         defer { ending.cancel() }
         let result = await runner.result
-        await instance?.end()
+        await subscriber?.end()
         if let number = await current.endSignal { return 128 + number }
         return try result.get()
     }
@@ -54,10 +54,10 @@ struct WatchRunner {
 
     private func follow(into queue: ChangeQueue) async {
         do {
-            if let instance {
+            if let subscriber {
                 var isFirst = true
-                return try await instance.follow { batch in
-                    if !isFirst || runsInitially { await queue.give(state: batch) }
+                return try await subscriber.follow { batch in
+                    if !isFirst || runsInitially { await queue.enqueue(state: batch) }
                     isFirst = false
                 }
             }
@@ -65,7 +65,7 @@ struct WatchRunner {
             var options = options
             if options.startRevision == 0 {
                 let state = try await reader.readPersistently()
-                if runsInitially { await queue.give(state: state) }
+                if runsInitially { await queue.enqueue(state: state) }
                 options.startRevision = state.revision + 1
             }
             let watch = client.watch(options)
@@ -77,21 +77,21 @@ struct WatchRunner {
                     isInterrupted = false
                 case .events(let events, _):
                     reader.follow(events)
-                    await queue.give(events)
+                    await queue.enqueue(events)
                 case .progress: break
                 case .interrupted(let error):
                     isInterrupted = true
-                    Output.complain("\(error); retrying")
+                    Output.printError("\(error); retrying")
                 case .compacted(let revision):
                     if let rebuilt = await watch.rebuilt {
                         Output.note("kvctl: \(rebuilt.cause); reading the state again")
-                        reader.distrust()
+                        reader.invalidate()
                     } else {
                         Output.note(
                             "kvctl: revision \(revision) is compacted; reading the state again")
                     }
                     let state = try await reader.readPersistently()
-                    if !state.events.isEmpty { await queue.give(state: state) }
+                    if !state.events.isEmpty { await queue.enqueue(state: state) }
                     await watch.restart(from: state.revision + 1)
                 }
             }
@@ -117,12 +117,12 @@ struct WatchRunner {
                 continue
             }
             guard !command.isEmpty else {
-                await instance?.runs(batch.revision)
+                await subscriber?.reportApplied(batch.revision)
                 continue
             }
             let command = command
-            let reason = instance == nil ? nil : try ReasonFile()
-            let identity = instance?.text
+            let reason = subscriber == nil ? nil : try ReasonFile()
+            let identity = subscriber?.text
             let start = { @Sendable () throws(CommandFailure) in
                 var variables = WatchEnvironment.variables(batch)
                 if reason != nil { variables[ReasonFile.variable] = ReasonFile.path }
@@ -131,20 +131,20 @@ struct WatchRunner {
                     command, input: .bytes(batch.events.flatMap(Printer.commandLine)),
                     environment: variables, reason: reason)
             }
-            let started = try await tellingFailure(at: batch.revision) {
+            let started = try await reportingFailure(at: batch.revision) {
                 try await current.start(start)
             }
             guard let child = started else { return ExitStatus.failure }
             let status = await child.wait()
             await current.ended()
             guard status != 0 else {
-                await instance?.runs(batch.revision)
+                await subscriber?.reportApplied(batch.revision)
                 continue
             }
             let failure = "\(command[0]) failed with exit code \(status)"
-            Output.complain("\(failure) at revision \(batch.revision)")
+            Output.printError("\(failure) at revision \(batch.revision)")
             let why = reason?.text ?? ""
-            await instance?.refuses(why.isEmpty ? failure : why, at: batch.revision)
+            await subscriber?.reportFailure(why.isEmpty ? failure : why, at: batch.revision)
             switch onFailure {
             case .stop: return status
             case .retry: await queue.putBack(batch)
@@ -156,32 +156,34 @@ struct WatchRunner {
 extension WatchRunner {
     /// Writes the files. If the values cannot be expanded, changes no file and returns false, or
     /// throws if there is no earlier valid version.
-    fileprivate func update(_ files: inout [KeptFile], with batch: ChangeBatch) async throws -> Bool
+    fileprivate func update(_ files: inout [SyncedFile], with batch: ChangeBatch) async throws
+        -> Bool
     {
-        for index in files.indices { files[index].take(batch.events) }
-        let contents: [KeptFile.Content]
+        for index in files.indices { files[index].apply(batch.events) }
+        let contents: [SyncedFile.Content]
         do throws(CommandFailure) {
             contents = try files.map { (file) throws(CommandFailure) in try file.content() }
         } catch {
-            await instance?.refuses(error.text, at: batch.revision)
+            await subscriber?.reportFailure(error.text, at: batch.revision)
             guard onFailure == .retry, files.allSatisfy(\.isWritten) else { throw error }
-            Output.complain("\(error.text); keeping the previous values")
+            Output.printError("\(error.text); keeping the previous values")
             return false
         }
-        try await tellingFailure(at: batch.revision) {
+        try await reportingFailure(at: batch.revision) {
             for index in files.indices { try files[index].write(contents[index]) }
         }
         return true
     }
 
     /// Runs work whose failure ends the watch, and first reports that failure to the cluster.
-    fileprivate func tellingFailure<Value>(
+    fileprivate func reportingFailure<Value>(
         at revision: Int64, _ work: () async throws -> Value
     ) async throws -> Value {
         do {
             return try await work()
         } catch {
-            await instance?.refuses((error as? CommandFailure)?.text ?? "\(error)", at: revision)
+            await subscriber?.reportFailure(
+                (error as? CommandFailure)?.text ?? "\(error)", at: revision)
             throw error
         }
     }

@@ -30,11 +30,11 @@ import Testing
             CheckRunner(on: MultiThreadedEventLoopGroup.singleton),
             log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         ) { _, _ in }
-        await monitor.watch(services, .all)
+        await monitor.watch(services, .complete)
         let outcome = await monitor.report(CheckResult(.passing, ""), check: id)
         let checks = await monitor.state.flatMap(\.health.checks)
         #expect(checks.indices.filter { checks[$0].status == .passing } == passing)
-        let failure: HealthMonitor.Reported =
+        let failure: HealthMonitor.ReportOutcome =
             id == "service:n1" ? .ambiguous(["service:a", "service:b:1"]) : .unknown
         #expect(outcome == (passing.isEmpty ? failure : .accepted))
         await monitor.stop()
@@ -44,7 +44,7 @@ import Testing
     func restart() {
         var health = ServiceHealth(services[1], at: .now)
         let before: [ServiceInstance.Status] = [.passing, .critical]
-        health.recall(before.map { .init(name: "ttl", status: $0, reason: "") }, at: .now)
+        health.restore(before.map { .init(name: "ttl", status: $0, reason: "") }, at: .now)
         #expect(health.checks.map(\.status) == before)
     }
 }

@@ -45,7 +45,7 @@ import Testing
     @Test("a silent target fails at the timeout")
     func silence() async throws {
         let (server, port) = try await listen("")
-        let tls = CheckDefinition.Security(skipsVerification: true)
+        let tls = CheckDefinition.TLSSettings(skipsVerification: true)
         let probes: [CheckDefinition.Probe] = [
             .http(.init(url: "http://127.0.0.1:\(port)/"), tls),
             .http(.init(url: "https://127.0.0.1:\(port)/"), tls),

@@ -14,7 +14,7 @@ private func pair(_ key: String, _ value: String = "10.0.0.1:80", at revision: I
     return pair
 }
 
-private func change(_ pair: Etcd.KeyValue, isDelete: Bool = false) -> RangeNotice {
+private func change(_ pair: Etcd.KeyValue, isDelete: Bool = false) -> RangeUpdate {
     var event = Etcd.Event()
     (event.kv, event.type) = (pair, isDelete ? .delete : .put)
     return .changes([event], revision: pair.modRevision + 100)
@@ -33,19 +33,19 @@ struct CatalogIndexTests {
 
     @Test("an index advances only when its own topic changes")
     mutating func topics() {
-        step { $0.take(.state([pair("/services/Web/1", at: 2)], revision: 5)) }
-        step { $0.take(change(pair("/services/db/1", "10.0.0.2:80", at: 6))) }
+        step { $0.update(with: .state([pair("/services/Web/1", at: 2)], revision: 5)) }
+        step { $0.update(with: change(pair("/services/db/1", "10.0.0.2:80", at: 6))) }
         #expect(index[.service("web")] == 5 && index[.service("db")] == 6)
         #expect(index[.node("10.0.0.1")] == 5 && index[.registrations] == 6)
         let sick = #"{"Addr":"10.0.0.1:80","status":"warning"}"#
-        step { $0.take(change(pair("/services/Web/1", sick, at: 7))) }
+        step { $0.update(with: change(pair("/services/Web/1", sick, at: 7))) }
         #expect(index[.service("web")] == 7 && index[.everything] == 7)
         #expect(index[.registrations] == 6)
-        step { $0.take(change(pair("/services/Web/1", at: 8), isDelete: true)) }
+        step { $0.update(with: change(pair("/services/Web/1", at: 8), isDelete: true)) }
         #expect(index[.service("web")] == 8 && index[.registrations] == 8)
 
         // After a compaction, instances that are missing from the new state are removed.
-        step { $0.take(.state([], revision: 20)) }
+        step { $0.update(with: .state([], revision: 20)) }
         #expect(known.isComplete && known.all.isEmpty)
         #expect(index[.service("db")] == 20 && index[.service("web")] == 8)
     }
@@ -55,11 +55,11 @@ struct CatalogIndexTests {
         arguments: [3, 2_000_000_000])
     mutating func restore(revision: Int64) {
         let pairs = [pair("/services/web/1", at: 2), pair("/services/db/1", at: 3)]
-        step { $0.take(.state(pairs, revision: 50)) }
-        step { $0.take(.state([], revision: revision)) }
+        step { $0.update(with: .state(pairs, revision: 50)) }
+        step { $0.update(with: .state([], revision: revision)) }
         #expect(!known.isComplete && known.directory.names == ["db", "web"])
         #expect(index[.service("web")] == 50)
-        step { $0.take(change(pair("/services/.critical/web/1", at: revision + 1))) }
+        step { $0.update(with: change(pair("/services/.critical/web/1", at: revision + 1))) }
         #expect(known.directory.instances(of: "web").map(\.status) == [.critical])
         #expect(index[.service("web")] > 50)
         step { $0.endRecovery() }

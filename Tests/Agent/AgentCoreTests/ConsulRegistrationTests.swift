@@ -10,11 +10,11 @@ import Testing
 struct ConsulRegistrationTests {
     @Test("a service that stays critical is permanently deregistered, unless a file defines it")
     func removal() async throws {
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("\(UUID())")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(at: folder) }
+        let directory = FileManager.default.temporaryDirectory.appendingPathComponent("\(UUID())")
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: directory) }
         let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
-        var settings = AgentSettings(machine: machine, stateFolder: folder.path)
+        var settings = AgentSettings(machine: machine, stateDirectory: directory.path)
         settings.consul = ConsulAccess()
         let log = Logger(label: "test")
         let runner = CheckRunner(on: MultiThreadedEventLoopGroup.singleton)
@@ -23,7 +23,7 @@ struct ConsulRegistrationTests {
         let check = #""Check":{"TTL":"1h","DeregisterCriticalServiceAfter":"10m"}"#
         var file = try FileObject(
             FileNode.read(Array(#"{"Name":"db",\#(check)}"#.utf8)), "a service")
-        await services.define([try ServiceDefinition(&file, defaultID: "n1")], .all)
+        await services.define([try ServiceDefinition(&file, defaultID: "n1")], .complete)
         let (web, checks) = try RegistrationBody.service(
             Array(#"{"Name":"web",\#(check)}"#.utf8), node: "n1")
         try await services.change { (registrations, _) throws(ConsulError) in

@@ -36,8 +36,8 @@ import Testing
     ]
 
     private func ask(
-        _ name: String, _ kind: DNSQuestion.Kind, datacenter: String = "eu", isComplete: Bool = true
-    ) throws -> DNSAnswer {
+        _ name: String, _ kind: DNSRequest.Kind, datacenter: String = "eu", isComplete: Bool = true
+    ) throws -> DNSResponse {
         var zone: DNSZone = DNSZone()
         zone.machine = .init(node: "n1", address: "10.1.0.1")
         zone.machine.datacenter = datacenter
@@ -46,11 +46,11 @@ import Testing
         for (key, value) in Self.stored { records.set("/skydns/" + key, Array(value.utf8)) }
         return DNSLookup(
             zone: zone, directory: Self.directory, records: records, isComplete: isComplete
-        ).answer(try DNSQuestion(DNSQuery.message(name, kind)))
+        ).resolve(try DNSRequest(DNSQuery.message(name, kind)))
     }
 
     /// The response code unless it is NOERROR, then the sections, separated by bars.
-    private func summary(_ answer: DNSAnswer) -> String {
+    private func summary(_ response: DNSResponse) -> String {
         func text(_ record: DNSRecord) -> String {
             let data: String =
                 switch record.content {
@@ -66,18 +66,18 @@ import Testing
             ]
             .filter { !$0.isEmpty }.joined(separator: " ")
         }
-        let sections: [String] = [answer.records, answer.authority, answer.additions]
+        let sections: [String] = [response.records, response.authority, response.additionalRecords]
             .map { $0.map(text).joined(separator: ", ") }
-        return ([answer.code == .ok ? "" : "\(answer.code)"] + sections).filter { !$0.isEmpty }
+        return ([response.code == .ok ? "" : "\(response.code)"] + sections).filter { !$0.isEmpty }
             .joined(separator: " | ")
     }
 
     private func check(
-        _ cases: [(String, DNSQuestion.Kind, String)], isComplete: Bool = true
+        _ cases: [(String, DNSRequest.Kind, String)], isComplete: Bool = true
     ) throws {
         for (name, kind, expected) in cases {
-            let answer: DNSAnswer = try ask(name, kind, isComplete: isComplete)
-            #expect(summary(answer) == expected, "\(name) \(kind)")
+            let response: DNSResponse = try ask(name, kind, isComplete: isComplete)
+            #expect(summary(response) == expected, "\(name) \(kind)")
         }
     }
 
@@ -149,7 +149,7 @@ import Testing
     @Test("a name has at most one CNAME, and none beside addresses")
     func oneAlias() throws {
         for name in ["db.service.consul", "two.shop.test"] {
-            for kind: DNSQuestion.Kind in [.a, .txt, .cname, .any] {
+            for kind: DNSRequest.Kind in [.a, .txt, .cname, .any] {
                 #expect(try ask(name, kind).records.map(\.kind) == [.cname])
             }
             #expect(try ask(name, .srv).records.map(\.kind) == [.srv, .srv])

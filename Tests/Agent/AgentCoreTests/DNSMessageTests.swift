@@ -13,9 +13,9 @@ import Testing
             })
         var records: StoredRecords = StoredRecords()
         records.set("/skydns/test/note", Array(#"{"text":"\#(text)"}"#.utf8))
-        let question: DNSQuestion = try DNSQuestion(query)
+        let question: DNSRequest = try DNSRequest(query)
         return DNSLookup(zone: DNSZone(), directory: directory, records: records, isComplete: true)
-            .answer(question).message(to: question, maxBytes: maxBytes)
+            .resolve(question).message(to: question, maxBytes: maxBytes)
     }
 
     /// The TC bit, then the numbers of answer, authority and additional records.
@@ -65,12 +65,12 @@ import Testing
         #expect(refusal[3] == 0 && refusal.suffix(6).prefix(2) == [1, 0])
         #expect(counts(refusal) == [0, 0, 0, 1])
         query[11] = 2
-        #expect(throws: DNSQuestion.Fault.malformed(id: 7)) {
-            try DNSQuestion(query + query.suffix(11))
+        #expect(throws: DNSRequest.ParseError.malformed(id: 7)) {
+            try DNSRequest(query + query.suffix(11))
         }
         let other: [UInt8] = [0xc0, 12, 0, 16, 0, 1, 0, 0, 0, 0, 0, 1, 0]
         query.insert(contentsOf: other, at: query.count - 11)
-        #expect(try DNSQuestion(query).answerBytes == 4_096)
+        #expect(try DNSRequest(query).maxResponseBytes == 4_096)
     }
 
     @Test("a query for another class gets REFUSED, and an error response repeats the opcode")
@@ -79,6 +79,6 @@ import Testing
         query[query.count - 1] = 3
         let message: [UInt8] = try response(query)
         #expect(message[2...3] == [0x81, 5] && message[12...] == query[12...])
-        #expect(DNSAnswer.refusal(.notImplemented, id: 7, flags: 0x2f)[2...3] == [0xa9, 4])
+        #expect(DNSResponse.errorMessage(.notImplemented, id: 7, flags: 0x2f)[2...3] == [0xa9, 4])
     }
 }

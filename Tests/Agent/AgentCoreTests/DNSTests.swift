@@ -21,13 +21,13 @@ import Testing
     }
 
     private func ask(
-        _ name: String, _ kind: DNSQuestion.Kind, count: Int = 2
-    ) throws -> DNSAnswer {
-        DNSZone().answer(try DNSQuestion(DNSQuery.message(name, kind)), directory(count: count))
+        _ name: String, _ kind: DNSRequest.Kind, count: Int = 2
+    ) throws -> DNSResponse {
+        DNSZone().resolve(try DNSRequest(DNSQuery.message(name, kind)), directory(count: count))
     }
 
-    private func addresses(_ answer: DNSAnswer) -> [[UInt8]] {
-        answer.records.compactMap {
+    private func addresses(_ response: DNSResponse) -> [[UInt8]] {
+        response.records.compactMap {
             guard case .address(let bytes) = $0.content else { return nil }
             return bytes
         }.sorted { $0.lexicographicallyPrecedes($1) }
@@ -54,12 +54,12 @@ import Testing
 
     @Test("SRV records have ports, weights and addresses, also for a service name with dots")
     func servers() throws {
-        let answer = try ask("_a.b._tcp.service.consul", .srv)
+        let response = try ask("_a.b._tcp.service.consul", .srv)
         let target = ["00000000000000000000000000000001", "addr", "consul"]
         #expect(
-            answer.records.map(\.content)
+            response.records.map(\.content)
                 == [.server(priority: 1, weight: 3, port: 81, target: target)])
-        #expect(answer.additions.map(\.labels) == [target])
+        #expect(response.additionalRecords.map(\.labels) == [target])
         #expect(try ask("_web._v1.consul", .srv).records.count == 1)
     }
 
@@ -74,13 +74,14 @@ import Testing
         ] {
             records.set("/skydns/\(key)", Array(value.utf8))
         }
-        func ask(_ name: String, _ kind: DNSQuestion.Kind) throws -> DNSAnswer? {
-            records.answer(try DNSQuestion(DNSQuery.message(name, kind)))
+        func ask(_ name: String, _ kind: DNSRequest.Kind) throws -> DNSResponse? {
+            records.resolve(try DNSRequest(DNSQuery.message(name, kind)))
         }
         let all = try #require(try ask("web.example.com", .a))
         #expect(addresses(all) == [[10, 0, 0, 1], [10, 0, 0, 2]])
         #expect(Set(all.records.map(\.seconds)) == [30])
-        let servers = try #require(try ask("web.example.com", .srv)).additions.compactMap(\.labels)
+        let servers = try #require(try ask("web.example.com", .srv)).additionalRecords.compactMap(
+            \.labels)
         #expect(Set(servers) == [["a", "web", "example", "com"], ["web", "example", "com"]])
         #expect(
             try ask("www.example.com", .a)?.records.map(\.content)
@@ -96,36 +97,36 @@ import Testing
     @Test("an oversized response is marked truncated and has the records that fit")
     func truncation() throws {
         func reply(_ bytes: UInt16?, _ limit: Int) throws -> [UInt8] {
-            let question = try DNSQuestion(DNSQuery.message("web.service.consul", .a, bytes: bytes))
-            let answer = DNSZone().answer(question, directory(count: 500))
-            return answer.message(to: question, maxBytes: min(limit, question.answerBytes))
+            let question = try DNSRequest(DNSQuery.message("web.service.consul", .a, bytes: bytes))
+            let response = DNSZone().resolve(question, directory(count: 500))
+            return response.message(to: question, maxBytes: min(limit, question.maxResponseBytes))
         }
         let short = try reply(nil, 1_232)
         #expect(short.count <= 512 && short[2] & 2 != 0 && short[7] > 20)
         let longer = try reply(1_232, 1_232)
         #expect((1_000...1_232).contains(longer.count) && longer[2] & 2 != 0 && longer[11] == 1)
-        let question = try DNSQuestion(DNSQuery.message("web.service.consul", .a))
-        let whole = DNSZone().answer(question, directory(count: 500)).message(
+        let question = try DNSRequest(DNSQuery.message("web.service.consul", .a))
+        let whole = DNSZone().resolve(question, directory(count: 500)).message(
             to: question, maxBytes: 65_535)
         #expect(whole[2] & 2 == 0 && Int(whole[6]) << 8 | Int(whole[7]) == 500)
     }
 
     @Test("a message that is not a valid query is rejected with the matching error")
     func faults() {
-        #expect(throws: DNSQuestion.Fault.noQuestion) { try DNSQuestion([1, 2, 3]) }
-        var answer = DNSQuery.message("a", .a)
-        answer[2] |= 0x80
-        #expect(throws: DNSQuestion.Fault.noQuestion) { try DNSQuestion(answer) }
+        #expect(throws: DNSRequest.ParseError.noQuestion) { try DNSRequest([1, 2, 3]) }
+        var response = DNSQuery.message("a", .a)
+        response[2] |= 0x80
+        #expect(throws: DNSRequest.ParseError.noQuestion) { try DNSRequest(response) }
         var update = DNSQuery.message("a", .a)
         update[2] |= 0x28
-        #expect(throws: DNSQuestion.Fault.notImplemented(id: 7)) { try DNSQuestion(update) }
+        #expect(throws: DNSRequest.ParseError.notImplemented(id: 7)) { try DNSRequest(update) }
         let whole = DNSQuery.message("web.service.consul", .a)
         for length in 12..<whole.count {
-            #expect(throws: DNSQuestion.Fault.malformed(id: 7)) {
-                try DNSQuestion(Array(whole[..<length]))
+            #expect(throws: DNSRequest.ParseError.malformed(id: 7)) {
+                try DNSRequest(Array(whole[..<length]))
             }
         }
         let endless = Array(whole[..<12]) + Array(repeating: [1, 97], count: 200).joined()
-        #expect(throws: DNSQuestion.Fault.malformed(id: 7)) { try DNSQuestion(endless) }
+        #expect(throws: DNSRequest.ParseError.malformed(id: 7)) { try DNSRequest(endless) }
     }
 }

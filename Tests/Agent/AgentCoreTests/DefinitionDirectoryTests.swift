@@ -17,14 +17,16 @@ import Testing
         }
     }
 
-    private func read(_ paths: String..., isExplicit: Bool = true) async -> ReadFile<
+    private func read(_ paths: String..., isExplicit: Bool = true) async -> ParsedFile<
         TemplateDefinition
     > {
-        var catalog = Catalog<TemplateDefinition> { TemplateFile($0, path: $1).unresolvedContent }
+        var catalog = DefinitionSet<TemplateDefinition> {
+            TemplateFile($0, path: $1).unresolvedContent
+        }
         for path in paths {
             let directory = DefinitionDirectory(
-                "\(root)/\(path)", endings: TemplateFile.endings, isExplicit: isExplicit)
-            var files = FolderFollower(directory).makeAsyncIterator()
+                "\(root)/\(path)", extensions: TemplateFile.extensions, isExplicit: isExplicit)
+            var files = DirectoryWatcher(directory).makeAsyncIterator()
             catalog.replace(await files.next() ?? [:], under: path)
         }
         return catalog.content
@@ -37,13 +39,13 @@ import Testing
         try write(["conf.d/app/a.toml": "[template]\nsrc = 'a.tmpl'\ndest = '/out'"])
         let content = await read(path)
         #expect(content.items.map(\.source) == [.file("\(root)/templates/a.tmpl")])
-        #expect(await read(path, "conf.d/app/").faults.isEmpty, "overlapping directories")
+        #expect(await read(path, "conf.d/app/").errors.isEmpty, "overlapping directories")
     }
 
     @Test("only a directory that was named explicitly must exist")
     func missing() async {
-        #expect(await read("typo").faults.map(\.file) == ["\(root)/typo"])
-        #expect(await read("typo", isExplicit: false).faults.isEmpty)
+        #expect(await read("typo").errors.map(\.file) == ["\(root)/typo"])
+        #expect(await read("typo", isExplicit: false).errors.isEmpty)
     }
 
     @Test("skipped files are reported, except for templates and their output")
@@ -55,7 +57,7 @@ import Testing
         try FileManager.default.createSymbolicLink(
             atPath: "\(root)/t/link.hcl", withDestinationPath: "gone")
         let content = await read("t", isExplicit: false)
-        #expect(content.items.count == 1 && content.faults.isEmpty, "\(content.faults)")
+        #expect(content.items.count == 1 && content.errors.isEmpty, "\(content.errors)")
         #expect(
             content.warnings.map(\.file) == ["b.cfg", "link.hcl", "old"].map { "\(root)/t/\($0)" })
     }
@@ -70,7 +72,7 @@ import Testing
             "u/c.hcl": #"template { contents = "" destination = "/c" }"#,
         ])
         let content = await read("t", "u")
-        #expect(content.faults.isEmpty && content.items.map(\.left) == ["[[", "[[", ""])
+        #expect(content.errors.isEmpty && content.items.map(\.left) == ["[[", "[[", ""])
         #expect(content.items.map(\.longestWait) == [.seconds(8), .zero, .zero])
     }
 
@@ -96,7 +98,7 @@ import Testing
             name: #"{"template": {"source": "a.tmpl", "destination": "/a"}}"#, "a.tmpl": template,
         ])
         let definition = try #require(await read(name).items.first)
-        #expect((TemplateText(definition).effectiveDefinition.dialect == .confd) == isConfd)
+        #expect((LoadedTemplate(definition).effectiveDefinition.dialect == .confd) == isConfd)
     }
 
     @Test("sandbox_path confines the file function")
@@ -105,7 +107,7 @@ import Testing
         var definition = TemplateDefinition(.text(""), destination: "/a")
         definition.sandbox = "\(root)/box"
         let view = TemplateView(
-            definition, KnownKeys(), nil, HostAddresses(), on: .init(node: "n", address: "::1"))
+            definition, KeyCache(), nil, HostAddresses(), on: .init(node: "n", address: "::1"))
         let isRead = ["box/in", "boxed", "box/../boxed"].map { name in
             if case .known = view.file("\(root)/\(name)") { true } else { false }
         }

@@ -37,14 +37,14 @@ import Testing
         for _ in 0..<5_000 {
             let bytes = mutated(&random)
             let services = ServiceFile(bytes, node: "n").content
-            #expect(!services.items.isEmpty || !services.faults.isEmpty)
+            #expect(!services.items.isEmpty || !services.errors.isEmpty)
             for path in ["/a/b.yaml", "/a/b.toml", "/a/b.hcl"] {
                 let templates = TemplateFile(bytes, path: path).content
                 #expect(
-                    !templates.items.isEmpty || !(templates.faults + templates.warnings).isEmpty)
+                    !templates.items.isEmpty || !(templates.errors + templates.warnings).isEmpty)
             }
-            let ports = PortFile.read(bytes)
-            #expect(!ports.items.isEmpty || !ports.faults.isEmpty)
+            let ports = ProxyFile.read(bytes)
+            #expect(!ports.items.isEmpty || !ports.errors.isEmpty)
             _ = StoredRecord(bytes)
             if let instance = try? InstanceReader.read(place, value: bytes) {
                 understood += 1
@@ -52,9 +52,9 @@ import Testing
                     place, value: InstanceRecord.bytes(of: instance))
                 #expect(again == instance)
             }
-            guard let question = try? DNSQuestion(bytes) else { continue }
-            let answer = DNSZone().answer(question, ServiceDirectory())
-            #expect(answer.message(to: question, maxBytes: 512).count <= 512)
+            guard let question = try? DNSRequest(bytes) else { continue }
+            let response = DNSZone().resolve(question, ServiceDirectory())
+            #expect(response.message(to: question, maxBytes: 512).count <= 512)
         }
         #expect(understood > 300)
     }

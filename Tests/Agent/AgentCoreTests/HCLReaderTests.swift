@@ -34,7 +34,7 @@ import Testing
             ("a = " + String(repeating: "[", count: 100), 1, "too deep"),
         ])
     func faults(hcl: String, line: Int, part: String) {
-        let fault = #expect(throws: FileFault.self) { try HCLReader.read(Array(hcl.utf8)) }
+        let fault = #expect(throws: DefinitionError.self) { try HCLReader.read(Array(hcl.utf8)) }
         #expect(
             fault?.line == line && fault.map { "\($0)".contains(part) } == true,
             "\(hcl): \(String(describing: fault))")
@@ -66,7 +66,7 @@ import Testing
             }
             """
         let content = TemplateFile(Array(hcl.utf8), path: "/etc/ct/all.hcl").content
-        try #require(content.faults.isEmpty && content.items.count == 2, "\(content.faults)")
+        try #require(content.errors.isEmpty && content.items.count == 2, "\(content.errors)")
         let nginx = content.items[0]
         #expect(nginx.source == .file("/etc/ct/nginx.ctmpl") && nginx.access.mode == 0o640)
         #expect(nginx.reload?.words == ["nginx", "-s", "reload"])
@@ -87,7 +87,7 @@ import Testing
             }
             """
         let content = ServiceFile(Array(hcl.utf8), name: "web.hcl", node: "n").content
-        try #require(content.faults.isEmpty && content.items.count == 1, "\(content.faults)")
+        try #require(content.errors.isEmpty && content.items.count == 1, "\(content.errors)")
         #expect(content.items[0].name == "web" && content.items[0].port == 8080)
         #expect(content.items[0].metadata == ["zone": "a"] && content.items[0].checks.count == 1)
     }

@@ -19,10 +19,10 @@ import Testing
     private func states(_ results: String, _ definition: CheckDefinition) -> String {
         var health = CheckHealth(definition, at: start)
         return String(
-            results.map { letter in
+            results.map { character in
                 let status: ServiceInstance.Status =
-                    letter == "p" ? .passing : letter == "w" ? .warning : .critical
-                _ = health.take(CheckResult(status, ""), definition.rows, at: start)
+                    character == "p" ? .passing : character == "w" ? .warning : .critical
+                _ = health.record(CheckResult(status, ""), definition.thresholds, at: start)
                 return health.status.rawValue.first ?? "?"
             })
     }
@@ -33,9 +33,9 @@ import Testing
     @Test("a status change needs the configured consecutive results, except for the first result")
     func inARow() {
         let patient = check {
-            $0.rows.successes = 2
-            $0.rows.failuresBeforeWarning = 2
-            $0.rows.failuresBeforeCritical = 3
+            $0.thresholds.successes = 2
+            $0.thresholds.failuresBeforeWarning = 2
+            $0.thresholds.failuresBeforeCritical = 3
         }
         #expect(states("pccc", patient) == "ppwc")
         #expect(states("cpcpp", patient) == "ccccp")
@@ -45,12 +45,12 @@ import Testing
     @Test("a script timeout bypasses the failure threshold")
     func timeout() {
         var health = CheckHealth(check(), at: start)
-        var rows = CheckDefinition.Rows()
-        rows.failuresBeforeCritical = 3
-        rows.failuresBeforeWarning = 3
-        _ = health.take(CheckResult(.passing, ""), rows, at: start)
-        let hasChanged = health.take(
-            CheckResult(.critical, "late", countsAtOnce: true), rows, at: start)
+        var thresholds = CheckDefinition.Thresholds()
+        thresholds.failuresBeforeCritical = 3
+        thresholds.failuresBeforeWarning = 3
+        _ = health.record(CheckResult(.passing, ""), thresholds, at: start)
+        let hasChanged = health.record(
+            CheckResult(.critical, "late", bypassesThreshold: true), thresholds, at: start)
         #expect(hasChanged && health.status == .critical && health.reason == "late")
     }
 
@@ -59,7 +59,7 @@ import Testing
         let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
         var definition = ServiceDefinition(name: "web", id: "1", port: 80)
         definition.checks = [
-            check { $0.removalAfter = .seconds(60) },
+            check { $0.deregisterAfter = .seconds(60) },
             check {
                 $0.id = "d"
                 $0.name = "tcp"
@@ -70,16 +70,16 @@ import Testing
             health.instance(on: machine, at: start + time)?.status
         }
         #expect(status(.zero) == .critical)
-        _ = health.take(CheckResult(.passing, ""), ofCheck: 0, at: start)
-        _ = health.take(CheckResult(.warning, ""), ofCheck: 1, at: start)
+        _ = health.record(CheckResult(.passing, ""), ofCheck: 0, at: start)
+        _ = health.record(CheckResult(.warning, ""), ofCheck: 1, at: start)
         #expect(status(.seconds(100)) == .warning)
-        _ = health.take(CheckResult(.critical, "500"), ofCheck: 0, at: start + .seconds(100))
+        _ = health.record(CheckResult(.critical, "500"), ofCheck: 0, at: start + .seconds(100))
         #expect(status(.seconds(159)) == .critical && status(.seconds(160)) == nil)
         #expect(
             health.instance(on: machine, at: start + .seconds(100))?.checks.map(\.reason) == [
                 "500", "",
             ])
-        _ = health.take(CheckResult(.passing, ""), ofCheck: 0, at: start + .seconds(200))
+        _ = health.record(CheckResult(.passing, ""), ofCheck: 0, at: start + .seconds(200))
         #expect(status(.seconds(200)) == .warning)
 
         definition.isInMaintenance = true
@@ -95,12 +95,12 @@ import Testing
     func restart() {
         let earlier = ServiceInstance.Check(name: "http", status: .passing, reason: "200")
         var health = CheckHealth(check(), at: start)
-        health.recall(earlier)
+        health.restore(earlier)
         #expect(health.status == .passing)
-        let hasChanged = health.take(
-            CheckResult(.critical, "500"), CheckDefinition.Rows(), at: start)
+        let hasChanged = health.record(
+            CheckResult(.critical, "500"), CheckDefinition.Thresholds(), at: start)
         #expect(hasChanged && health.status == .critical)
-        health.recall(earlier)
+        health.restore(earlier)
         #expect(health.status == .critical, "a new result takes precedence")
     }
 
@@ -108,12 +108,12 @@ import Testing
         "nothing is published until the definitions are loaded, and the previous status is restored"
     )
     func beginning() async {
-        let heard = Mutex<[[ServiceInstance.Status]]>([])
+        let published = Mutex<[[ServiceInstance.Status]]>([])
         let machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
         let runner = CheckRunner(on: MultiThreadedEventLoopGroup.singleton)
         let monitor = HealthMonitor(machine, runner, log: Logger(label: "test")) {
             instances, _ in
-            heard.withLock { $0.append(instances.map(\.status)) }
+            published.withLock { $0.append(instances.map(\.status)) }
         }
         var definition = ServiceDefinition(name: "web", id: "1", port: 80)
         definition.checks = [check { $0.probe = .report(within: .seconds(600)) }]
@@ -121,22 +121,22 @@ import Testing
         before.checks = [ServiceInstance.Check(name: "http", status: .passing, reason: "200")]
 
         // The store is read before the directory, and defines no services.
-        await monitor.watch([], .some)
-        await monitor.recall([before])
-        #expect(heard.withLock(\.self) == [])
-        await monitor.watch([definition], .all)
-        #expect(heard.withLock(\.self) == [[.passing]])
+        await monitor.watch([], .partial)
+        await monitor.restore([before])
+        #expect(published.withLock(\.self) == [])
+        await monitor.watch([definition], .complete)
+        #expect(published.withLock(\.self) == [[.passing]])
         await monitor.stop()
 
         // The store is unreachable at first, so the previous registrations are read last.
-        heard.withLock { $0 = [] }
+        published.withLock { $0 = [] }
         let late = HealthMonitor(machine, runner, log: Logger(label: "test")) {
             instances, _ in
-            heard.withLock { $0.append(instances.map(\.status)) }
+            published.withLock { $0.append(instances.map(\.status)) }
         }
-        await late.watch([definition], .all)
-        await late.recall([before])
-        #expect(heard.withLock(\.self) == [[.critical], [.passing]])
+        await late.watch([definition], .complete)
+        await late.restore([before])
+        #expect(published.withLock(\.self) == [[.critical], [.passing]])
         await late.stop()
     }
 }

@@ -9,14 +9,14 @@ import Testing
 
     /// Completes the pending installation step with these results.
     private func place(
-        _ group: inout ReloadGroup, _ results: [String: ReloadGroup.Placing],
+        _ group: inout ReloadGroup, _ results: [String: ReloadGroup.InstallResult],
         at now: ContinuousClock.Instant
     ) {
-        guard case .place(let contents) = group.next(at: now) else {
+        guard case .install(let contents) = group.next(at: now) else {
             Issue.record("no installation is pending")
             return
         }
-        group.placed(contents, results, at: now)
+        group.installed(contents, results, at: now)
     }
 
     private func group(needsReload: Bool = false) -> ReloadGroup {
@@ -26,29 +26,29 @@ import Testing
     @Test("rendered files are installed, and the reload command runs once for all of them")
     func straight() {
         var group = group()
-        #expect(group.next(at: start) == .rest(until: nil))
-        group.want(new, at: "a")
-        group.want(new, at: "b")
-        #expect(group.next(at: start) == .place(["a": new, "b": new]))
-        place(&group, ["a": .placed(before: old), "b": .unchanged], at: start)
-        #expect(group.next(at: start) == .reload && group.condition(of: "a") == .placed)
+        #expect(group.next(at: start) == .wait(until: nil))
+        group.setDesired(new, at: "a")
+        group.setDesired(new, at: "b")
+        #expect(group.next(at: start) == .install(["a": new, "b": new]))
+        place(&group, ["a": .installed(before: old), "b": .unchanged], at: start)
+        #expect(group.next(at: start) == .reload && group.condition(of: "a") == .installed)
         group.reloaded(nil, at: start)
-        #expect(group.next(at: start) == .rest(until: nil))
-        #expect(group.condition(of: "a") == .inStep && group.condition(of: "b") == .inStep)
+        #expect(group.next(at: start) == .wait(until: nil))
+        #expect(group.condition(of: "a") == .upToDate && group.condition(of: "b") == .upToDate)
     }
 
     @Test("an unchanged file causes no reload")
     func unchanged() {
         var group = group()
-        group.want(new, at: "a")
+        group.setDesired(new, at: "a")
         place(&group, ["a": .unchanged], at: start)
-        #expect(group.next(at: start) == .rest(until: nil) && group.condition(of: "a") == .inStep)
+        #expect(group.next(at: start) == .wait(until: nil) && group.condition(of: "a") == .upToDate)
     }
 
     @Test("an agent that stopped before the reload runs the command after its restart")
     func interrupted() {
         var group = group(needsReload: true)
-        group.want(new, at: "a")
+        group.setDesired(new, at: "a")
         place(&group, ["a": .unchanged], at: start)
         #expect(group.next(at: start) == .reload)
     }
@@ -56,67 +56,67 @@ import Testing
     @Test("a failed reload restores the old file, and the new one is retried after a backoff")
     func restoration() {
         var group = group()
-        group.want(new, at: "a")
-        place(&group, ["a": .placed(before: old)], at: start)
+        group.setDesired(new, at: "a")
+        place(&group, ["a": .installed(before: old)], at: start)
         group.reloaded("exit code 1", at: start)
         #expect(group.condition(of: "a") == .failed("exit code 1"))
         #expect(group.next(at: start) == .restore(["a": old]))
         group.restored(["a"])
         #expect(group.next(at: start) == .reload)
         group.reloaded(nil, at: start)
-        #expect(group.next(at: start) == .rest(until: start + .seconds(1)))
+        #expect(group.next(at: start) == .wait(until: start + .seconds(1)))
         #expect(group.condition(of: "a") == .failed("exit code 1"), "the failure is still reported")
         let later = start + .seconds(1)
-        #expect(group.next(at: later) == .place(["a": new]))
-        place(&group, ["a": .placed(before: old)], at: later)
+        #expect(group.next(at: later) == .install(["a": new]))
+        place(&group, ["a": .installed(before: old)], at: later)
         group.reloaded(nil, at: later)
-        #expect(group.next(at: later) == .rest(until: nil) && group.condition(of: "a") == .inStep)
+        #expect(group.next(at: later) == .wait(until: nil) && group.condition(of: "a") == .upToDate)
     }
 
     @Test("without an old file, the reload command is retried until it succeeds")
     func noOldFile() {
         var group = group()
-        group.want(new, at: "a")
-        place(&group, ["a": .placed(before: nil)], at: start)
+        group.setDesired(new, at: "a")
+        place(&group, ["a": .installed(before: nil)], at: start)
         group.reloaded("down", at: start)
-        #expect(group.next(at: start) == .rest(until: start + .seconds(1)))
+        #expect(group.next(at: start) == .wait(until: start + .seconds(1)))
         #expect(group.next(at: start + .seconds(1)) == .reload)
         group.reloaded("down", at: start + .seconds(1))
-        #expect(group.next(at: start + .seconds(2)) == .rest(until: start + .seconds(3)))
+        #expect(group.next(at: start + .seconds(2)) == .wait(until: start + .seconds(3)))
         group.reloaded(nil, at: start + .seconds(3))
-        #expect(group.condition(of: "a") == .inStep)
+        #expect(group.condition(of: "a") == .upToDate)
     }
 
     @Test("a failed check does not block other files, and new contents reset its backoff")
     func check() {
         var group = group()
-        group.want(new, at: "a")
-        group.want(new, at: "b")
-        place(&group, ["a": .failed("bad"), "b": .placed(before: nil)], at: start)
+        group.setDesired(new, at: "a")
+        group.setDesired(new, at: "b")
+        place(&group, ["a": .failed("bad"), "b": .installed(before: nil)], at: start)
         #expect(group.next(at: start) == .reload)
         group.reloaded(nil, at: start)
-        #expect(group.next(at: start) == .rest(until: start + .seconds(1)))
-        #expect(group.condition(of: "a") == .failed("bad") && group.condition(of: "b") == .inStep)
-        group.want(old, at: "a")
-        #expect(group.next(at: start) == .place(["a": old]))
+        #expect(group.next(at: start) == .wait(until: start + .seconds(1)))
+        #expect(group.condition(of: "a") == .failed("bad") && group.condition(of: "b") == .upToDate)
+        group.setDesired(old, at: "a")
+        #expect(group.next(at: start) == .install(["a": old]))
     }
 
     @Test("a file that is rendered back to its old contents is up to date once they are restored")
     func takenBack() {
         for comesEarly in [false, true] {
             var group = group()
-            group.want(old, at: "a")
+            group.setDesired(old, at: "a")
             place(&group, ["a": .unchanged], at: start)
-            group.want(new, at: "a")
+            group.setDesired(new, at: "a")
             #expect(group.condition(of: "a") == .due)
-            place(&group, ["a": .placed(before: old)], at: start)
+            place(&group, ["a": .installed(before: old)], at: start)
             group.reloaded("exit code 1", at: start)
-            if comesEarly { group.want(old, at: "a") }
+            if comesEarly { group.setDesired(old, at: "a") }
             group.restored(["a"])
             group.reloaded(nil, at: start)
-            if !comesEarly { group.want(old, at: "a") }
-            #expect(group.condition(of: "a") == .inStep)
-            #expect(group.next(at: start) == .rest(until: nil))
+            if !comesEarly { group.setDesired(old, at: "a") }
+            #expect(group.condition(of: "a") == .upToDate)
+            #expect(group.next(at: start) == .wait(until: nil))
             #expect(group.version(of: "a") == 3)
         }
     }
@@ -124,25 +124,25 @@ import Testing
     @Test("a failed check of superseded contents is ignored")
     func outdatedFailure() {
         var group = group()
-        group.want(old, at: "a")
+        group.setDesired(old, at: "a")
         place(&group, ["a": .unchanged], at: start)
-        group.want(new, at: "a")
-        #expect(group.next(at: start) == .place(["a": new]))
-        group.want(old, at: "a")
-        group.placed(["a": new], ["a": .failed("bad")], at: start)
-        #expect(group.condition(of: "a") == .inStep)
+        group.setDesired(new, at: "a")
+        #expect(group.next(at: start) == .install(["a": new]))
+        group.setDesired(old, at: "a")
+        group.installed(["a": new], ["a": .failed("bad")], at: start)
+        #expect(group.condition(of: "a") == .upToDate)
     }
 
     @Test("contents rendered during an installation or reload are installed next")
     func meanwhile() {
         var group = group()
-        group.want(new, at: "a")
-        group.want(old, at: "a")
-        group.placed(["a": new], ["a": .placed(before: nil)], at: start)
-        #expect(group.next(at: start) == .place(["a": old]))
-        place(&group, ["a": .placed(before: nil)], at: start)
-        group.want(new, at: "a")
+        group.setDesired(new, at: "a")
+        group.setDesired(old, at: "a")
+        group.installed(["a": new], ["a": .installed(before: nil)], at: start)
+        #expect(group.next(at: start) == .install(["a": old]))
+        place(&group, ["a": .installed(before: nil)], at: start)
+        group.setDesired(new, at: "a")
         group.reloaded(nil, at: start)
-        #expect(group.next(at: start) == .place(["a": new]))
+        #expect(group.next(at: start) == .install(["a": new]))
     }
 }

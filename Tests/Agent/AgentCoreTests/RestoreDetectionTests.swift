@@ -12,7 +12,7 @@ struct RestoreDetectionTests {
     func otherCluster(cluster: UInt64?, isRestore: Bool) {
         var known = KnownInstances(keys: InstanceKeys())
         known.load(cached: [], revision: 100, of: 7)
-        _ = known.take(.state([], revision: 101), of: cluster)
+        _ = known.update(with: .state([], revision: 101), of: cluster)
         #expect(known.isRecovering == isRestore)
     }
 }

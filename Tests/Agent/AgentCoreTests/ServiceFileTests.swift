@@ -5,7 +5,7 @@ import Testing
 @testable import AgentCore
 
 @Suite("Service definition files") struct ServiceFileTests {
-    private func read(_ text: String) -> ReadFile<ServiceDefinition> {
+    private func read(_ text: String) -> ParsedFile<ServiceDefinition> {
         ServiceFile(Array(text.utf8), node: "n1").content
     }
 
@@ -52,10 +52,10 @@ import Testing
                   tls_skip_verify: yes
                   failures_before_critical: 3
             """)
-        #expect(json.faults.isEmpty)
+        #expect(json.errors.isEmpty)
         let service = try #require(json.items.first)
-        #expect(json.items == yaml.items, "\(yaml.faults)")
-        #expect(service.place == .init(service: "web", id: "web-1") && service.weight == 5)
+        #expect(json.items == yaml.items, "\(yaml.errors)")
+        #expect(service.qualifiedID == .init(service: "web", id: "web-1") && service.weight == 5)
         let check = try #require(service.checks.first)
         guard case .http(let request, let security) = check.probe else {
             Issue.record("unexpected probe: \(check.probe)")
@@ -63,13 +63,15 @@ import Testing
         }
         #expect(request.method == "HEAD" && request.header.map(\.value) == ["1", "2"])
         #expect(security.skipsVerification && check.timeout == .seconds(1))
-        #expect(check.removalAfter == .seconds(5_400) && check.rows.failuresBeforeCritical == 3)
-        #expect(check.rows.failuresBeforeWarning == 3 && check.id == "service:web-1")
+        #expect(
+            check.deregisterAfter == .seconds(5_400) && check.thresholds.failuresBeforeCritical == 3
+        )
+        #expect(check.thresholds.failuresBeforeWarning == 3 && check.id == "service:web-1")
     }
 
     @Test("a service needs only a name, and its ID defaults to the node name")
     func short() {
-        #expect(read("name: web").items.map(\.place) == [.init(service: "web", id: "n1")])
+        #expect(read("name: web").items.map(\.qualifiedID) == [.init(service: "web", id: "n1")])
         #expect(read("{name: web, check: {ttl: 9s}}").items.first?.checks.count == 1)
         #expect(read("{\"services\": [{\"name\": \"a\"}, {\"name\": \"b\"}]}").items.count == 2)
     }
@@ -85,7 +87,7 @@ import Testing
             - {service_id: other, ttl: 30s}
             """)
         #expect(file.items.first?.checks.map(\.id) == ["service:w", "service:w:2"])
-        #expect(file.faults.map(\.line) == [5])
+        #expect(file.errors.map(\.line) == [5])
     }
 
     @Test("short check durations are raised with a warning, and any ID is accepted, as in Consul")
@@ -100,7 +102,7 @@ import Testing
         #expect(service.id == "pg%2Fp%201" && service.localID == "pg/p 1")
         let check = try #require(service.checks.first)
         #expect(check.id == "service:pg/p 1" && check.warnings.count == 2)
-        #expect(check.interval == .seconds(1) && check.removalAfter == .seconds(60))
+        #expect(check.interval == .seconds(1) && check.deregisterAfter == .seconds(60))
     }
 
     @Test(
@@ -116,45 +118,47 @@ import Testing
     func faults(service: String, part: String) throws {
         let file = read("services:\n- {name: a}\n- \(service)\n")
         #expect(file.items.map(\.name) == ["a"])
-        let fault = try #require(file.faults.first)
-        #expect(file.faults.count == 1 && fault.line == 3)
+        let fault = try #require(file.errors.first)
+        #expect(file.errors.count == 1 && fault.line == 3)
         #expect("\(fault)".contains(part), "\(fault)")
     }
 
     @Test("an unparsable file is reported with its line or cause")
     func broken() {
-        #expect(read("{\n\"service\": {\n\"name\": \"a\"\n\"port\": 1}}").faults.first?.line == 4)
-        #expect(read("service:\n\tname: a").faults.first?.cause.contains("tab") == true)
-        #expect(read("").faults.first?.cause == "the file is empty")
-        #expect(read("- a").faults.first?.cause.contains("no service") == true)
+        #expect(read("{\n\"service\": {\n\"name\": \"a\"\n\"port\": 1}}").errors.first?.line == 4)
+        #expect(read("service:\n\tname: a").errors.first?.cause.contains("tab") == true)
+        #expect(read("").errors.first?.cause == "the file is empty")
+        #expect(read("- a").errors.first?.cause.contains("no service") == true)
     }
 
     @Test("an invalid file keeps its last valid definitions, and the store takes precedence")
     func catalog() {
-        func content(_ text: String) -> FolderFollower.Contents { .success(Array(text.utf8)) }
-        var catalog = Catalog<ServiceDefinition>(storedPrefix: "/agents/") {
+        func content(_ text: String) -> DirectoryWatcher.Contents { .success(Array(text.utf8)) }
+        var catalog = DefinitionSet<ServiceDefinition>(storedPrefix: "/agents/") {
             ServiceFile($0, name: $1, node: "n1").content
         }
         catalog.replace(["/etc/a.yaml": content("name: web")], under: "/etc/")
         #expect(catalog.content.items.map(\.name) == ["web"])
         catalog.replace(["/etc/a.yaml": content("name: [")], under: "/etc/")
         #expect(catalog.content.items.map(\.name) == ["web"])
-        #expect(catalog.content.faults.map(\.file) == ["/etc/a.yaml"])
+        #expect(catalog.content.errors.map(\.file) == ["/etc/a.yaml"])
         catalog.replace(["/agents/n1/x": content("{name: web, port: 7}")], under: "/agents/")
         #expect(catalog.content.items.map(\.port) == [7])
         catalog.replace([:], under: "/agents/")
         catalog.replace([:], under: "/etc/")
-        #expect(catalog.content.items.isEmpty && catalog.content.faults.isEmpty)
+        #expect(catalog.content.items.isEmpty && catalog.content.errors.isEmpty)
         let twice = ["/etc/a.yaml": content("name: web"), "/etc/b.yaml": content("name: web")]
         catalog.replace(twice, under: "/etc/")
         #expect(
-            catalog.content.faults.first?.cause.contains("already defined in /etc/a.yaml") == true)
+            catalog.content.errors.first?.cause.contains("already defined in /etc/a.yaml") == true)
     }
 
     @Test("an invalid file makes the set incomplete only if it has never been valid")
     func coverage() {
-        func content(_ text: String) -> FolderFollower.Contents { .success(Array(text.utf8)) }
-        var catalog = Catalog<ServiceDefinition> { ServiceFile($0, name: $1, node: "n1").content }
+        func content(_ text: String) -> DirectoryWatcher.Contents { .success(Array(text.utf8)) }
+        var catalog = DefinitionSet<ServiceDefinition> {
+            ServiceFile($0, name: $1, node: "n1").content
+        }
         catalog.replace(["/etc/a.yaml": content("name: web")], under: "/etc/")
         #expect(catalog.isComplete)
         catalog.replace(["/etc/a.yaml": content("name: [")], under: "/etc/")
@@ -168,18 +172,19 @@ import Testing
 
     @Test("an unreadable directory is reported, and its files are kept") func folders() async throws
     {
-        let folder = FileManager.default.temporaryDirectory.appending(path: "\(UUID())").path
-        defer { try? FileManager.default.removeItem(atPath: folder) }
-        var files = FolderFollower(folder, endings: [".yaml"]).makeAsyncIterator()
+        let directory = FileManager.default.temporaryDirectory.appending(path: "\(UUID())").path
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        var files = DirectoryWatcher(directory, endings: [".yaml"]).makeAsyncIterator()
         #expect(await files.next()?.isEmpty == true, "the directory does not exist yet")
-        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
-        try Data("name: web".utf8).write(to: URL(filePath: "\(folder)/a.yaml"))
-        #expect(await files.next()?.keys.sorted() == ["\(folder)/a.yaml"])
-        try FileManager.default.removeItem(atPath: folder)
-        try Data("no folder".utf8).write(to: URL(filePath: folder))
+        try FileManager.default.createDirectory(
+            atPath: directory, withIntermediateDirectories: false)
+        try Data("name: web".utf8).write(to: URL(filePath: "\(directory)/a.yaml"))
+        #expect(await files.next()?.keys.sorted() == ["\(directory)/a.yaml"])
+        try FileManager.default.removeItem(atPath: directory)
+        try Data("no folder".utf8).write(to: URL(filePath: directory))
         let found = try #require(await files.next())
-        #expect(found.keys.sorted() == ["\(folder)/", "\(folder)/a.yaml"])
-        guard case .failure(let fault) = found["\(folder)/"] else {
+        #expect(found.keys.sorted() == ["\(directory)/", "\(directory)/a.yaml"])
+        guard case .failure(let fault) = found["\(directory)/"] else {
             Issue.record("the directory has no error")
             return
         }
@@ -193,15 +198,15 @@ import Testing
         func instance(_ name: String) -> ServiceInstance {
             ServiceDefinition(name: name, id: "1", port: 80).instance(on: machine, [])
         }
-        var placement = Placement()
-        placement.found([instance(web), instance(old)])
-        #expect(placement.next == nil, "the definitions are not loaded yet")
-        placement.want([instance(web)], areAll: false)
-        #expect(placement.next == nil, "an invalid file may define it")
-        placement.want([], areAll: false)
-        #expect(placement.next == .remove(instance(web)), "its definition was removed")
-        placement.took(.remove(instance(web)))
-        placement.want([], areAll: true)
-        #expect(placement.next == .remove(instance(old)))
+        var registration = RegistrationState()
+        registration.restore([instance(web), instance(old)])
+        #expect(registration.next == nil, "the definitions are not loaded yet")
+        registration.setDesired([instance(web)], isComplete: false)
+        #expect(registration.next == nil, "an invalid file may define it")
+        registration.setDesired([], isComplete: false)
+        #expect(registration.next == .remove(instance(web)), "its definition was removed")
+        registration.succeeded(.remove(instance(web)))
+        registration.setDesired([], isComplete: true)
+        #expect(registration.next == .remove(instance(old)))
     }
 }

@@ -28,7 +28,7 @@ import Testing
             (String(repeating: "a.", count: 100_000) + "a = 1", 1, "dotted parts"),
         ])
     func faults(toml: String, line: Int, part: String) {
-        let fault = #expect(throws: FileFault.self) { try TOMLReader.read(Array(toml.utf8)) }
+        let fault = #expect(throws: DefinitionError.self) { try TOMLReader.read(Array(toml.utf8)) }
         #expect(
             fault?.line == line && fault.map { "\($0)".contains(part) } == true,
             "\(toml): \(String(describing: fault))")

@@ -4,7 +4,7 @@ import Testing
 @testable import AgentCore
 
 @Suite("Template definition files") struct TemplateFileTests {
-    private func read(_ text: String, _ path: String = "/etc/x/a.yaml") -> ReadFile<
+    private func read(_ text: String, _ path: String = "/etc/x/a.yaml") -> ParsedFile<
         TemplateDefinition
     > {
         TemplateFile(Array(text.utf8), path: path).content
@@ -24,7 +24,7 @@ import Testing
             check_cmd = "nginx -t -c {{.src}}"
             reload_cmd = "nginx -s reload"
             """, "/etc/confd/conf.d/nginx.toml")
-        #expect(content.faults.isEmpty, "\(content.faults)")
+        #expect(content.errors.isEmpty, "\(content.errors)")
         let template = try #require(content.items.first)
         #expect(template.source == .file("/etc/confd/templates/nginx.conf.tmpl"))
         #expect(template.destination == "/etc/nginx/nginx.conf" && template.dialect == .confd)
@@ -43,7 +43,7 @@ import Testing
               "wait": {"min": "2s", "max": "10s"}, "left_delimiter": "<<", "backup": true
             }, {"contents": "x", "destination": "/b", "wait": "1s"}]}
             """)
-        #expect(content.faults.isEmpty, "\(content.faults)")
+        #expect(content.errors.isEmpty, "\(content.errors)")
         let first = try #require(content.items.first)
         #expect(first.source == .file("/etc/x/a.ctmpl") && first.destination == "/etc/x/out/a")
         #expect(first.reload == .init(words: ["nginx", "-s", "reload"], timeout: .seconds(5)))
@@ -91,7 +91,7 @@ import Testing
             }
             template = { contents = "" destination = "/b" command = "x" command_timeout = 0 }
             """, "/etc/a.hcl")
-        try #require(content.faults.isEmpty && content.items.count == 2, "\(content.faults)")
+        try #require(content.errors.isEmpty && content.items.count == 2, "\(content.errors)")
         #expect(content.warnings.map(\.line) == [4] && content.items[0].access == .init())
         #expect(content.items[0].source == .text(#"${lookup("a")}"#))
         #expect(
@@ -115,10 +115,10 @@ import Testing
         ])
     func faults(text: String, part: String) throws {
         let content = read(text)
-        let fault = try #require(content.faults.first)
+        let fault = try #require(content.errors.first)
         #expect(content.items.isEmpty && "\(fault)".contains(part), "\(fault)")
         let broken = read("[template\nsrc = 1", "/etc/confd/conf.d/a.toml")
-        #expect(broken.faults.first?.line == 1, "\(broken.faults)")
+        #expect(broken.errors.first?.line == 1, "\(broken.errors)")
     }
 
     @Test("a diff shows removed and added lines with context")

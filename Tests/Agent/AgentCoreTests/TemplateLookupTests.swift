@@ -6,7 +6,7 @@ import Testing
 @testable import AgentCore
 
 @Suite("Key and service lookups in templates") struct TemplateLookupTests {
-    private func state(_ values: [String: String]) -> RangeNotice {
+    private func state(_ values: [String: String]) -> RangeUpdate {
         let pairs = values.sorted { $0.key < $1.key }.map { key, value in
             var pair = Etcd.KeyValue()
             (pair.key, pair.value) = (Data(key.utf8), Data(value.utf8))
@@ -16,7 +16,7 @@ import Testing
     }
 
     private func render(
-        _ text: String, _ keys: KnownKeys = KnownKeys(), _ instances: [ServiceInstance] = [],
+        _ text: String, _ keys: KeyCache = KeyCache(), _ instances: [ServiceInstance] = [],
         configure: (inout TemplateDefinition) -> Void = { _ in }
     ) -> String {
         var definition = TemplateDefinition(.text(text), destination: "out")
@@ -25,16 +25,16 @@ import Testing
         machine.datacenter = "eu"
         let view = TemplateView(
             definition, keys, ServiceDirectory(instances), HostAddresses(), on: machine)
-        return switch TemplateText(definition).render(view, revealsValues: true) {
+        return switch LoadedTemplate(definition).render(view, revealsValues: true) {
         case .complete(let bytes, _): String(decoding: bytes, as: UTF8.self)
         case .waiting: "waiting"
         case .failed(let fault): "\(fault)"
         }
     }
 
-    private func store(_ values: [String: String]) -> KnownKeys {
-        var keys = KnownKeys()
-        _ = keys.take(state(values), of: [])
+    private func store(_ values: [String: String]) -> KeyCache {
+        var keys = KeyCache()
+        _ = keys.apply(state(values), of: [])
         return keys
     }
 
@@ -55,10 +55,10 @@ import Testing
     func leadingSlashLimits() {
         let template = #"{{keyOrDefault "/app/a" "none"}} {{len (ls "/app/")}}"#
         #expect(render(template, store(["/app/a": "1"])) { $0.prefix = "p" } == "none 0")
-        var keys = KnownKeys()
-        _ = keys.take(state([:]), of: Array("app/".utf8))
+        var keys = KeyCache()
+        _ = keys.apply(state([:]), of: Array("app/".utf8))
         #expect(render(template, keys) == "waiting")
-        _ = keys.take(
+        _ = keys.apply(
             .interrupted(KVClientError(.refused(.permissionDenied), cause: "")),
             of: Array("/app/".utf8))
         #expect(render(template, keys) == "none 0")
@@ -84,8 +84,8 @@ import Testing
             {{range service "primary.redis@eu"}}{{.ID}} {{.Address}} {{.NodeAddress}} \
             {{(index .Checks 0).CheckID}}{{end}} {{datacenters}}
             """
-        #expect(render(template, KnownKeys(), [instance]) == "r 10.0.9.9 10.0.0.2 service:r [eu]")
-        #expect(Question.service("redis").isAbout(["Redis"] as Set<String>))
+        #expect(render(template, KeyCache(), [instance]) == "r 10.0.9.9 10.0.0.2 service:r [eu]")
+        #expect(TemplateDependency.service("redis").isAffected(["Redis"] as Set<String>))
     }
 
     @Test("function_denylist rejects a template")

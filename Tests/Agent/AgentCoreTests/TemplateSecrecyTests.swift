@@ -8,23 +8,23 @@ import Testing
     private func render(
         _ definition: TemplateDefinition, _ values: KeyValuePairs<String, String>,
         revealsValues: Bool = false
-    ) -> (text: String, questions: Set<Question>) {
+    ) -> (text: String, questions: Set<TemplateDependency>) {
         let pairs = values.map { key, value in
             var pair = Etcd.KeyValue()
             (pair.key, pair.value) = (Data(key.utf8), Data(value.utf8))
             return pair
         }
-        var keys = KnownKeys()
-        _ = keys.take(.state(pairs, revision: 1), of: [])
+        var keys = KeyCache()
+        _ = keys.apply(.state(pairs, revision: 1), of: [])
         let view = TemplateView(
             definition, keys, nil, HostAddresses(), on: .init(node: "n", address: "127.0.0.1"))
         let text =
-            switch TemplateText(definition).render(view, revealsValues: revealsValues) {
+            switch LoadedTemplate(definition).render(view, revealsValues: revealsValues) {
             case .complete(let bytes, _): String(decoding: bytes, as: UTF8.self)
             case .waiting(let calls): calls.joined()
             case .failed(let fault): "\(fault)"
             }
-        return (text, view.questions)
+        return (text, view.dependencies)
     }
 
     @Test(

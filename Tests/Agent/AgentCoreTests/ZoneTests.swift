@@ -18,13 +18,13 @@ import Testing
 
     /// The last byte of each address, or `PRIORITY:PORT` for SRV.
     private func ask(
-        _ instances: [ServiceInstance], _ kind: DNSQuestion.Kind,
+        _ instances: [ServiceInstance], _ kind: DNSRequest.Kind,
         name: String = "web.service.consul", prefersZone: Bool = true
     ) throws -> [String] {
         var zone: DNSZone = DNSZone()
         zone.machine = try machine(prefersZone: prefersZone)
-        let question: DNSQuestion = try DNSQuestion(DNSQuery.message(name, kind))
-        return zone.answer(question, ServiceDirectory(instances)).records.compactMap {
+        let question: DNSRequest = try DNSRequest(DNSQuery.message(name, kind))
+        return zone.resolve(question, ServiceDirectory(instances)).records.compactMap {
             if case .address(let bytes) = $0.content { return bytes.last.map(String.init) }
             guard case .server(let priority, _, let port, _) = $0.content else { return nil }
             return "\(priority):\(port)"
@@ -62,7 +62,7 @@ import Testing
         #expect(remote.instance(on: try machine(), []).zone == "b")
         let merged = try remote.overriding([plain], settings: ["name", "zone"])
         #expect(merged.zone == "b" && merged.port == 80)
-        let fault = #expect(throws: FileFault.self) { try read("{name: web, zone: 'a b'}") }
+        let fault = #expect(throws: DefinitionError.self) { try read("{name: web, zone: 'a b'}") }
         #expect(fault?.cause == #""a b" is not a valid zone"#)
     }
 }

@@ -33,12 +33,12 @@ struct ReferenceTests {
         }
     }
 
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Cases")
-    static let files = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
+    static let files = (try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []
 
     static func cases(of file: String) throws -> [Case] {
-        let data = try Data(contentsOf: folder.appending(path: file))
+        let data = try Data(contentsOf: directory.appending(path: file))
         return try JSONDecoder().decode([Case].self, from: data)
     }
 

@@ -97,7 +97,7 @@ struct LimitTests {
     func find() {
         let text = Array(repeating: UInt8(ascii: "a"), count: 200_000)
         let part = Array(repeating: UInt8(ascii: "a"), count: 100_000) + [UInt8(ascii: "b")]
-        #expect(Texts.find(part, in: text) == nil)
-        #expect(Texts.find(part, in: text + part) == text.count)
+        #expect(Strings.find(part, in: text) == nil)
+        #expect(Strings.find(part, in: text + part) == text.count)
     }
 }

@@ -14,9 +14,9 @@ struct ReferenceTests {
         var error: String?
     }
 
-    private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    private static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Cases")
-    static let files = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
+    static let files = (try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []
 
     private func rendered(_ text: String) throws(TemplateError) -> String {
         let template = try ConfigurationTemplate(
@@ -30,7 +30,7 @@ struct ReferenceTests {
     @Test(
         "each call returns the same bytes as in Go, or fails as it does", arguments: files.sorted())
     func reference(file: String) throws {
-        let data = try Data(contentsOf: Self.folder.appending(path: file))
+        let data = try Data(contentsOf: Self.directory.appending(path: file))
         let cases = try JSONDecoder().decode([Case].self, from: data)
         #expect(cases.count > 10)
         for one in cases {

@@ -11,34 +11,36 @@ struct SampleData: TemplateData {
     var variables: [String: String] = [:]
     var ownNode = "n1"
     var datacenter = "dc1"
-    var now = Moment(seconds: 1_136_214_245, nanoseconds: 123_400_000)
+    var now = ZonedTime(seconds: 1_136_214_245, nanoseconds: 123_400_000)
 
-    func pair(under key: [UInt8]) -> Answer<StoredPair?> { .known(pairs.first { $0.key == key }) }
+    func pair(under key: [UInt8]) -> LookupResult<StoredPair?> {
+        .known(pairs.first { $0.key == key })
+    }
 
-    func pairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> {
+    func pairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
         .known(pairs.filter { $0.key.starts(with: prefix) })
     }
 
-    func services() -> Answer<[ServiceSummary]> {
+    func services() -> LookupResult<[ServiceSummary]> {
         let services = Dictionary(grouping: instances, by: \.service)
         return .known(
             services.map { ServiceSummary(name: $0, tags: Set($1.flatMap(\.tags)).sorted()) })
     }
 
-    func instances(of service: String) -> Answer<[ServiceInstance]> {
+    func instances(of service: String) -> LookupResult<[ServiceInstance]> {
         .known(instances.filter { $0.service == service })
     }
 
-    func nodes() -> Answer<[ServiceNode]> { .known(allNodes) }
-    func file(_ path: String) -> Answer<[UInt8]?> { .known(files[path]) }
+    func nodes() -> LookupResult<[ServiceNode]> { .known(allNodes) }
+    func file(_ path: String) -> LookupResult<[UInt8]?> { .known(files[path]) }
 
-    func exists(_ path: String) -> Answer<Bool> {
+    func exists(_ path: String) -> LookupResult<Bool> {
         .known(files.keys.contains { $0 == path || $0.hasPrefix(path + "/") })
     }
 
     func environment(_ name: String) -> [UInt8]? { variables[name].map { Array($0.utf8) } }
 
-    func interfaces() -> Answer<[InterfaceAddress]> {
+    func interfaces() -> LookupResult<[InterfaceAddress]> {
         .known([
             InterfaceAddress(
                 interface: "lo", address: "127.0.0.1", prefixLength: 8, flags: ["up", "loopback"]),
@@ -53,16 +55,16 @@ struct SampleData: TemplateData {
         ])
     }
 
-    func addresses(of host: String) -> Answer<[String]> {
+    func addresses(of host: String) -> LookupResult<[String]> {
         .known(host == "two.example.com" ? ["192.0.2.2", "192.0.2.1", "2001:db8::1"] : [])
     }
 
-    func servers(of name: String) -> Answer<[ServerRecord]> {
+    func servers(of name: String) -> LookupResult<[SRVRecord]> {
         .known(
             name == "_http._tcp.example.com"
                 ? [
-                    ServerRecord(target: "b.example.com.", port: 80, priority: 1, weight: 2),
-                    ServerRecord(target: "a.example.com.", port: 80, priority: 1, weight: 2),
+                    SRVRecord(target: "b.example.com.", port: 80, priority: 1, weight: 2),
+                    SRVRecord(target: "a.example.com.", port: 80, priority: 1, weight: 2),
                 ] : [])
     }
 }

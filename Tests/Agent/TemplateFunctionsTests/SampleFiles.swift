@@ -4,14 +4,14 @@ import Foundation
 
 /// The data with which consul-template and confd rendered the samples.
 enum SampleFiles {
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Samples")
 
     static func read<Contents: Decodable>(_ file: String) throws -> Contents {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .custom { path in Name(path[path.count - 1].stringValue) }
         return try decoder.decode(
-            Contents.self, from: try Data(contentsOf: folder.appending(path: file)))
+            Contents.self, from: try Data(contentsOf: directory.appending(path: file)))
     }
 
     /// Converts a JSON property name to Swift's style: `CheckID` is `checkID`, and `left_delimiter`

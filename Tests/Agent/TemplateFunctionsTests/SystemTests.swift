@@ -32,7 +32,7 @@ struct SystemTests {
     @Test("times are formatted in UTC and in the local zone")
     func times() {
         var data = SampleData()
-        data.now = Moment(seconds: 1_709_247_599, offsetSeconds: -3_600, zone: "XYZ")
+        data.now = ZonedTime(seconds: 1_709_247_599, offsetSeconds: -3_600, zone: "XYZ")
         func text(_ call: String) -> String { rendered("{{\(call)}}", .confd, with: data) }
         #expect(rendered("{{timestamp}}", with: data) == "2024-02-29T22:59:59Z")
         #expect(rendered("{{timestamp \"unix\"}}", with: data) == "1709247599")

@@ -9,16 +9,16 @@ struct FailoverTests {
     private func failed(
         _ reach: GRPCCallError.Reach, _ code: GRPCStatusCode, _ effect: CallEffect,
         _ message: String = "x"
-    ) -> FailedTry {
-        FailedTry(
+    ) -> FailedAttempt {
+        FailedAttempt(
             GRPCCallError(reach: reach, status: GRPCStatus(code, message)), effect: effect,
             endpoint: "e")
     }
 
-    private func isRepeated(_ failed: FailedTry) -> Bool {
+    private func isRepeated(_ failed: FailedAttempt) -> Bool {
         switch failed {
-        case .repeats, .noConnection: true
-        case .ends: false
+        case .retryable, .noConnection: true
+        case .permanent: false
         }
     }
 
@@ -76,7 +76,7 @@ struct FailoverTests {
         let error = GRPCCallError(
             reach: .answered, status: GRPCStatus(EtcdError.compacted),
             trailers: [ResponseField(name: "martlet-detail", value: "node n2: at 7")])
-        let text = FailedTry(error, effect: .reads, endpoint: "h:1").cause.description
+        let text = FailedAttempt(error, effect: .reads, endpoint: "h:1").cause.description
         #expect(
             text == "h:1: etcdserver: mvcc: required revision has been compacted (node n2: at 7); "
                 + "read without --rev, or at a newer revision")

@@ -75,6 +75,7 @@ struct ReleasedInterfaceTests {
         }
     }
 
+    @available(*, deprecated)
     private func judge(_ error: KVClientError) -> Bool {
         switch error.kind {
         case .invalidEndpoint, .unreachable, .timedOut, .outcomeUnknown, .invalidAnswer, .cancelled:
@@ -84,6 +85,7 @@ struct ReleasedInterfaceTests {
     }
 
     @Test("the released API compiles, and its value types behave as before")
+    @available(*, deprecated)
     func values() async throws {
         let client = KVClient(
             KVClientConfiguration(

@@ -9,7 +9,7 @@ struct RequiredPermissionsTests {
         "a read names its key, prefix or range",
         arguments: [
             (KeyRange.key("a\n"), #"key "a\n""#), (.prefix("a/"), #"prefix "a/""#),
-            (.range("a", "c"), #"range ["a", "c")"#), (.from("a"), #"all keys from "a""#),
+            (.range([97], [99]), #"range ["a", "c")"#), (.from([97]), #"all keys from "a""#),
             (.prefix(""), "all keys"),
         ])
     func reads(range: KeyRange, keys: String) {

@@ -33,7 +33,7 @@ struct WatchResumptionTests {
     func behindEvents() {
         var resumption = WatchResumption(startRevision: 3)
         let step = resumption.take(response(revision: 90) { $0.events = [event(3), event(5)] })
-        #expect(step == .tell(.events([event(3), event(5)], revision: 90)))
+        #expect(step == .deliver(.events([event(3), event(5)], revision: 90)))
         #expect(resumption.nextRevision == 6)
     }
 
@@ -47,7 +47,7 @@ struct WatchResumptionTests {
     @Test("a progress notification never moves the position backwards")
     func progress() {
         var resumption = WatchResumption(startRevision: 6)
-        #expect(resumption.take(response(revision: 9)) == .tell(.progress(revision: 9)))
+        #expect(resumption.take(response(revision: 9)) == .deliver(.progress(revision: 9)))
         #expect(resumption.take(response(revision: 4)) == .nothing)
         #expect(resumption.nextRevision == 10)
     }

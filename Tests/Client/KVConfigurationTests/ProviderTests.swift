@@ -15,7 +15,7 @@ import Testing
 
     private func provider(_ values: KeyValuePairs<String, String>) -> KVConfigurationProvider {
         let provider = KVConfigurationProvider(
-            knowingNothing: client, prefix: "/app", options: KVConfigurationProvider.Options())
+            empty: client, prefix: "/app", options: KVConfigurationProvider.Options())
         provider.update { $0.put(values) }
         return provider
     }
@@ -62,13 +62,13 @@ import Testing
 
     @Test("the cache file round-trips, and only its owner can read it")
     func copy() throws {
-        let copy = ConfigurationCopy(path: temporaryPath())
+        let copy = ConfigurationCache(path: temporaryPath())
         defer { unlink(copy.path) }
         #expect(copy.read() == nil)
         let pairs: [(key: String, value: [UInt8])] = [
             ("/app/a b\"", Array("x \n\"y\"".utf8)), ("/app/binary", [0, 0xff]), ("/app/empty", []),
         ]
-        for _ in 1...2 { try copy.keep(pairs) }
+        for _ in 1...2 { try copy.write(pairs) }
         let read = try #require(copy.read())
         #expect(read.map(\.key) == pairs.map(\.key) && read.map(\.value) == pairs.map(\.value))
         let attributes = try FileManager.default.attributesOfItem(atPath: copy.path)
@@ -80,24 +80,24 @@ import Testing
             toFile: copy.path, atomically: false, encoding: .utf8)
         #expect(copy.read()?.count == 3)
 
-        #expect(throws: ConfigurationCopy.Fault.self) {
-            try ConfigurationCopy(path: copy.path + "/x").keep(pairs)
+        #expect(throws: ConfigurationCache.Fault.self) {
+            try ConfigurationCache(path: copy.path + "/x").write(pairs)
         }
     }
 
     @Test("without a server, startup uses the cache file, starts empty if allowed, or fails")
     func start() async throws {
         var options = KVConfigurationProvider.Options()
-        options.copyPath = temporaryPath()
-        defer { unlink(options.copyPath ?? "") }
+        options.cachePath = temporaryPath()
+        defer { unlink(options.cachePath ?? "") }
         await #expect(throws: KVClientError.self) {
             _ = try await KVConfigurationProvider(client, prefix: "/app/", options: options)
         }
-        options.mayStartEmpty = true
+        options.allowsEmptyStart = true
         let empty = try await KVConfigurationProvider(client, prefix: "/app/", options: options)
         #expect(try empty.value(forKey: "port", type: .int).value == nil)
 
-        try ConfigurationCopy(path: options.copyPath ?? "").keep([
+        try ConfigurationCache(path: options.cachePath ?? "").write([
             ("/app/port", Array("80".utf8)), ("/other/port", Array("81".utf8)),
         ])
         let provider = try await KVConfigurationProvider(client, prefix: "/app/", options: options)

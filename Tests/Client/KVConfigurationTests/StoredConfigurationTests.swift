@@ -12,7 +12,7 @@ extension StoredConfiguration {
         _ = put(values)
     }
 
-    mutating func put(_ values: KeyValuePairs<String, String>) -> Taken {
+    mutating func put(_ values: KeyValuePairs<String, String>) -> UpdateResult {
         apply(
             values.map { key, value in
                 var event = Etcd.Event()
@@ -153,16 +153,17 @@ extension StoredConfiguration {
         let fault = try #require(configuration.fault("http.port", .int))
         #expect(fault.hasPrefix("/app/http: invalid document: cannot parse line 2: "))
 
-        #expect(configuration.put(["/app/http": "port: 81"]).slips.isEmpty)
+        #expect(configuration.put(["/app/http": "port: 81"]).documentErrors.isEmpty)
         let taken = configuration.put(["/app/http": broken])
-        #expect(taken.isDifferent && taken.slips.count == 1)
+        #expect(taken.hasChanges && taken.documentErrors.count == 1)
         #expect(
-            taken.slips.first?.description.hasSuffix("the previous version stays in use") == true)
+            taken.documentErrors.first?.description.hasSuffix("the previous version stays in use")
+                == true)
         #expect(try configuration.content("http.port", .int) == .int(81))
-        #expect(configuration.put(["/app/http": broken]).isDifferent == false)
+        #expect(configuration.put(["/app/http": broken]).hasChanges == false)
 
         // A plain string replaces the document deliberately.
-        #expect(configuration.put(["/app/http": "off"]).slips.isEmpty)
+        #expect(configuration.put(["/app/http": "off"]).documentErrors.isEmpty)
         #expect(try configuration.content("http.port", .int) == nil)
     }
 
@@ -176,7 +177,7 @@ extension StoredConfiguration {
     func plainTexts(text: String) throws {
         var configuration = StoredConfiguration(["/app/x": text])
         #expect(try configuration.content("x") == .string(text))
-        #expect(configuration.put(["/app/x": text]).slips.isEmpty)
+        #expect(configuration.put(["/app/x": text]).documentErrors.isEmpty)
     }
 
     @Test("a document may use anchors and merge keys")
@@ -223,7 +224,7 @@ extension StoredConfiguration {
         var configuration = StoredConfiguration(["/app/db": "password: *hidden"])
         #expect(configuration.fault("db.password", .string)?.contains("hidden") == false)
         _ = configuration.put(["/app/db": "password: x"])
-        let slips = configuration.put(["/app/db": "password: *hidden"]).slips
+        let slips = configuration.put(["/app/db": "password: *hidden"]).documentErrors
         #expect(slips.count == 1 && !"\(slips)".contains("hidden"))
     }
 

@@ -19,11 +19,11 @@ import Testing
         return pair
     }
 
-    private func state(_ pairs: KeyValuePairs<String, String>) -> RangeNotice {
+    private func state(_ pairs: KeyValuePairs<String, String>) -> RangeUpdate {
         .state(pairs.map { pair($0.key, $0.value) }, revision: 1)
     }
 
-    private func changes(_ pairs: KeyValuePairs<String, String?>) -> RangeNotice {
+    private func changes(_ pairs: KeyValuePairs<String, String?>) -> RangeUpdate {
         let events: [Etcd.Event] = pairs.map { key, value in
             var event: Etcd.Event = Etcd.Event()
             event.kv = pair(key, value ?? "")
@@ -135,9 +135,9 @@ import Testing
             FileManager.default.temporaryDirectory.path + "/copy-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileManager.default.removeItem(atPath: path) }
         let drained: ServiceInstance = plain.applying(.init(drainReason: "why"))
-        try LastGoodCopy(path: path).keep([drained])
+        try InstanceCache(path: path).write([drained])
         var directory: ServiceDirectory = ServiceDirectory(
-            try #require(LastGoodCopy(path: path).read()))
+            try #require(InstanceCache(path: path).read()))
         #expect(directory.instances(of: "web") == [drained])
         #expect(directory.take(state([record: "a:1"])) == ["web"])
         #expect(directory.instances(of: "web") == [plain])
@@ -145,7 +145,7 @@ import Testing
 
     @Test("a service's first list waits for its overrides")
     func feed() {
-        var feed: ServiceFeed = ServiceFeed(service: "web", keys: keys, copy: nil)
+        var feed: ServiceFeed = ServiceFeed(service: "web", keys: keys, cache: nil)
         #expect(feed.takeInstances(state([record: "a:1"])) == nil)
         #expect(feed.takeOverrides(state([drain: ""])) == [])
         #expect(feed.takeOverrides(changes([weight: "2"])) == nil)
@@ -154,7 +154,7 @@ import Testing
 
     @Test("a reader without permission for overrides gets the records as stored")
     func forbiddenOverrides() {
-        var feed: ServiceFeed = ServiceFeed(service: "web", keys: keys, copy: nil)
+        var feed: ServiceFeed = ServiceFeed(service: "web", keys: keys, cache: nil)
         #expect(feed.forgoOverrides() == nil)
         let stored: ServiceInstance = plain.applying(.init(weight: 7))
         #expect(feed.takeInstances(state([record: text(stored)])) == [stored])

@@ -70,14 +70,14 @@ import Testing
         let path =
             FileManager.default.temporaryDirectory.path + "/copy-\(UInt64.random(in: 0 ... .max))"
         defer { try? FileManager.default.removeItem(atPath: path) }
-        let copy = LastGoodCopy(path: path)
+        let copy = InstanceCache(path: path)
         #expect(copy.read() == nil)
         var instances = [
             ServiceInstance(service: "web", id: "a\"b", host: "::1", port: 1),
             ServiceInstance(service: "web", id: "c", host: "h", port: 2),
         ]
         instances[1].status = .critical
-        try copy.keep(instances)
+        try copy.write(instances)
         #expect(copy.read() == instances)
         let text = try Data(contentsOf: URL(filePath: path))
         try (text + Data("\"/services/web/d\" {\n".utf8)).write(to: URL(filePath: path))

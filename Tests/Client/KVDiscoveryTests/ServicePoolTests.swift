@@ -5,7 +5,8 @@ import Testing
 @Suite("Load balancing") struct ServicePoolTests {
     private let start = ContinuousClock.now
 
-    private func pool(_ strategy: PickStrategy, weights: [Int] = [1, 1, 1]) -> ServicePool {
+    private func pool(_ strategy: LoadBalancingStrategy, weights: [Int] = [1, 1, 1]) -> ServicePool
+    {
         var pool = ServicePool(strategy, seed: 7)
         pool.update(instances(weights))
         return pool

@@ -10,7 +10,7 @@ import Testing
         return instance
     }
 
-    private func pool(_ strategy: PickStrategy = .roundRobin) throws -> ServicePool {
+    private func pool(_ strategy: LoadBalancingStrategy = .roundRobin) throws -> ServicePool {
         var pool: ServicePool = ServicePool(strategy, seed: 7)
         pool.zonePreference = try ZonePreference("a")
         pool.update(all)
@@ -23,8 +23,8 @@ import Testing
         Set((0..<40).compactMap { pool.take(key: "\($0)", without: tried, at: start + time)?.id })
     }
 
-    @Test("every strategy stays in the zone", arguments: PickStrategy.allCases)
-    func local(strategy: PickStrategy) throws {
+    @Test("every strategy stays in the zone", arguments: LoadBalancingStrategy.allCases)
+    func local(strategy: LoadBalancingStrategy) throws {
         var pool: ServicePool = try pool(strategy)
         #expect(chosen(&pool) == ["a1", "a2"])
         #expect(chosen(&pool, without: ["a1"]) == ["a2"])

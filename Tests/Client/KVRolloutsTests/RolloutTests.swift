@@ -26,11 +26,11 @@ private let record = "martlet/rollouts/to/c/"
 
 private func rollout(_ target: RolloutTarget, goesOn: Bool = false) -> String {
     var rollout = Rollout(prefix: Array("c/".utf8), target: target, salt: "s")
-    rollout.stopsOnRefusal = !goesOn
+    rollout.stopsOnFailure = !goesOn
     return String(decoding: rollout.stored, as: UTF8.self)
 }
 
-extension InstanceView {
+extension SubscriberView {
     /// The values by their keys.
     fileprivate mutating func values() -> [String: String] {
         Dictionary(
@@ -45,11 +45,11 @@ extension InstanceView {
 struct TargetTests {
     @Test("subscribers, labels and percentages are parsed, with optional spaces")
     func texts() throws {
-        let instance = try InstanceIdentity("web-1, region=eu, tier = canary")
+        let instance = try Subscriber("web-1, region=eu, tier = canary")
         #expect(instance.name == "web-1")
         #expect(instance.labels == ["region": "eu", "tier": "canary"])
         for wrong in ["", "region=eu", "a/b", "a,b", "a,=x", "a,x=1,x=2"] {
-            #expect(throws: InstanceIdentity.Fault.self, "\(wrong)") { try InstanceIdentity(wrong) }
+            #expect(throws: Subscriber.Fault.self, "\(wrong)") { try Subscriber(wrong) }
         }
         for (text, target) in [
             ("10%", .share(10)), ("0.5%", .share(0.5)),
@@ -63,7 +63,7 @@ struct TargetTests {
             try RolloutTarget("region = eu, tier=canary")
                 == .labels(["region": "eu", "tier": "canary"]))
         for wrong in ["", "%", "0%", "101%", "-1%", "x", "10"] {
-            #expect(throws: InstanceIdentity.Fault.self, "\(wrong)") { try RolloutTarget(wrong) }
+            #expect(throws: Subscriber.Fault.self, "\(wrong)") { try RolloutTarget(wrong) }
         }
     }
 
@@ -81,7 +81,7 @@ struct TargetTests {
 
     @Test("a percentage selects about that fraction, and a larger one is a superset")
     func shares() {
-        let instances = (0..<5_000).map { InstanceIdentity(name: "web-\($0)") }
+        let instances = (0..<5_000).map { Subscriber(name: "web-\($0)") }
         func members(_ share: Double, _ salt: String = "a") -> Set<String> {
             Set(
                 instances.filter { RolloutTarget.share(share).includes($0, salt: salt) }.map(\.name)
@@ -101,8 +101,8 @@ struct TargetTests {
 
 @Suite("A subscriber's view")
 struct InstanceViewTests {
-    private func view(_ name: String = "web-1,region=eu") throws -> InstanceView {
-        var view = InstanceView(try InstanceIdentity(name), .prefix(Array("c/".utf8)))
+    private func view(_ name: String = "web-1,region=eu") throws -> SubscriberView {
+        var view = SubscriberView(try Subscriber(name), .prefix(Array("c/".utf8)))
         view.replaceStable(with: [pair("c/a", "1", 2), pair("c/b", "1", 3)], revision: 3)
         return view
     }
@@ -118,12 +118,12 @@ struct InstanceViewTests {
             ])
             #expect(view.values() == ["c/a": "1", "c/b": "1"], "the rollout has no record yet")
             _ = view.applyRollouts([put(record, rollout(.labels(["region": "eu"])), 6)])
-            #expect(view.look().count == (isMeant ? 2 : 0))
+            #expect(view.takeChanges().count == (isMeant ? 2 : 0))
             #expect(
                 view.values()
                     == (isMeant
                         ? ["c/a": "2", "c/b": "1", "c/new": "2"] : ["c/a": "1", "c/b": "1"]))
-            #expect(view.seenRollouts.map(\.revision) == (isMeant ? [6] : []))
+            #expect(view.visibleRollouts.map(\.revision) == (isMeant ? [6] : []))
         }
     }
 
@@ -151,10 +151,10 @@ struct InstanceViewTests {
                 pair(record, rollout(.share(100), goesOn: goesOn), 6),
             ])
             #expect(view.values()["c/a"] == "2")
-            let stored = Refusal(rollout: 6, reason: "no").stored
+            let stored = RolloutFailure(rollout: 6, reason: "no").stored
             let refusal = String(decoding: stored, as: UTF8.self)
             _ = view.applyRollouts([put("martlet/rollouts/refusals/c//web-9", refusal, 7)])
-            #expect(view.look().count == (goesOn ? 0 : 1))
+            #expect(view.takeChanges().count == (goesOn ? 0 : 1))
             #expect(view.values()["c/a"] == (goesOn ? "2" : "1"))
             // Restarting the rollout supersedes the report.
             _ = view.applyRollouts([put(record, rollout(.share(100)), 8)])
@@ -168,18 +168,18 @@ struct InstanceViewTests {
         view.replaceRollouts(with: [
             pair("martlet/rollouts/values/c/a", "2", 5), pair(record, rollout(.share(100)), 6),
         ])
-        _ = view.look()
+        _ = view.takeChanges()
         let ended = view.applyRollouts([
             deletion(record, 7), deletion("martlet/rollouts/values/c/a", 7),
         ])
         #expect(ended, "the stable values must be read again first")
         view.replaceStable(with: [pair("c/a", "2", 7), pair("c/b", "1", 3)], revision: 7)
-        #expect(view.look().isEmpty)
+        #expect(view.takeChanges().isEmpty)
         // A watch event from before the read is skipped.
         view.applyStable([put("c/a", "1.5", 6)], revision: 6)
-        #expect(view.look().isEmpty)
+        #expect(view.takeChanges().isEmpty)
         view.applyStable([put("c/a", "3", 8)], revision: 8)
-        #expect(view.look().map(\.kv.modRevision) == [8])
+        #expect(view.takeChanges().map(\.kv.modRevision) == [8])
     }
 
     @Test("aborting a rollout deletes a key that existed only as a staged value")
@@ -188,9 +188,9 @@ struct InstanceViewTests {
         view.replaceRollouts(with: [
             pair("martlet/rollouts/values/c/new", "2", 5), pair(record, rollout(.share(100)), 6),
         ])
-        _ = view.look()
+        _ = view.takeChanges()
         _ = view.applyRollouts([deletion(record, 7), deletion("martlet/rollouts/values/c/new", 7)])
-        #expect(view.look().map(\.type) == [.delete])
+        #expect(view.takeChanges().map(\.type) == [.delete])
     }
 }
 
@@ -198,13 +198,13 @@ struct InstanceViewTests {
 struct ReportTests {
     @Test("a status report round-trips")
     func coding() throws {
-        var report = InstanceReport(
-            instance: try InstanceIdentity("web-1,region=eu"), range: "c/d/")
-        (report.revision, report.isInRollout, report.refusal) = (7, true, "it \"fails\"")
+        var report = SubscriberStatus(
+            subscriber: try Subscriber("web-1,region=eu"), range: "c/d/")
+        (report.revision, report.isInRollout, report.failureReason) = (7, true, "it \"fails\"")
         var stored = Etcd.KeyValue()
         (stored.key, stored.value) = (Data(report.key), Data(report.stored))
-        #expect(InstanceReport(stored) == report)
+        #expect(SubscriberStatus(stored) == report)
         stored.value = Data("no JSON".utf8)
-        #expect(InstanceReport(stored) == nil)
+        #expect(SubscriberStatus(stored) == nil)
     }
 }

@@ -198,10 +198,10 @@ struct EtcdBackupTests {
 
     @Test("a file that is not an etcd database is rejected")
     func foreign() {
-        #expect(throws: EtcdBackupError.foreign) {
+        #expect(throws: EtcdBackupError.notAnEtcdDatabase) {
             try Content(BoltImage.bytes([("something", [([1], [2])])]))
         }
-        #expect(throws: EtcdBackupError.foreign) {
+        #expect(throws: EtcdBackupError.notAnEtcdDatabase) {
             try Content([UInt8](repeating: 1, count: 9_000))
         }
     }

@@ -12,7 +12,7 @@ extension Seeded {
         var out: [UInt8] = []
         var hasChoice = false
         for field in name.shape.fields where field.number < Self.firstAddition && chance(60) {
-            switch field.rule {
+            switch field.cardinality {
             case .single, .optional: append(field, depth, to: &out)
             case .list: for _ in 0..<below(4) { append(field, depth, to: &out) }
             case .choice where !hasChoice:

@@ -7,7 +7,9 @@ import Testing
 /// The JSON that clients may send, and the errors for invalid JSON.
 @Suite("Parsing JSON requests")
 struct RequestTests {
-    private func read(_ name: MessageName, _ text: String) throws(JSONReader.Fault) -> [[UInt8]] {
+    private func read(_ name: MessageName, _ text: String) throws(JSONReader.ParseError)
+        -> [[UInt8]]
+    {
         try name.messages(inJSON: Array(text.utf8), maxCount: 3)
     }
 
@@ -75,7 +77,7 @@ struct RequestTests {
             ("key=a", "expected a value, found k (byte 0 of the JSON)"),
         ])
     func faults(text: String, description: String) {
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             let messages = try read(.rangeRequest, text)
             Issue.record("\(text) was read as \(messages)")
         } catch {
@@ -85,7 +87,7 @@ struct RequestTests {
 
     @Test("an error in a nested message has its full path") func path() {
         let text = "{\"success\":[{},{\"requestTxn\":{\"compare\":[{\"version\":1,\"lease\":1}]}}]}"
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             _ = try read(.txnRequest, text)
             Issue.record("the request was accepted")
         } catch {
@@ -108,8 +110,8 @@ struct RequestTests {
         var text: [UInt8] = []
         try MessageName.txnRequest.appendJSON(message[...], to: &text)
         #expect(text == Array(nested(deepest).utf8))
-        #expect(throws: JSONReader.Fault.self) { try read(.txnRequest, nested(deepest + 5)) }
-        #expect(throws: JSONReader.Fault.self) {
+        #expect(throws: JSONReader.ParseError.self) { try read(.txnRequest, nested(deepest + 5)) }
+        #expect(throws: JSONReader.ParseError.self) {
             try read(.txnRequest, String(repeating: "[", count: 1 << 20))
         }
     }

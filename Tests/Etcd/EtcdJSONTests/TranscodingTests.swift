@@ -110,7 +110,7 @@ struct TranscodingTests {
         for round in 0..<200 {
             let name: MessageName = round < 100 ? .rangeResponse : .txnResponse
             let message = random.message(name)
-            var pieces = MessageInPieces(name)
+            var pieces = StreamingTranscoder(name)
             var text: [UInt8] = []
             for start in stride(from: 0, to: message.count, by: size) {
                 let end = min(start + size, message.count)
@@ -122,7 +122,7 @@ struct TranscodingTests {
     }
 
     @Test("a truncated streamed message is an error") func cutPieces() throws {
-        var pieces = MessageInPieces(.rangeResponse)
+        var pieces = StreamingTranscoder(.rangeResponse)
         var text: [UInt8] = []
         try pieces.append([0x12, 0x00, 0x12, 0x05, 0x0a], to: &text)
         #expect(throws: WireError.truncated) { try pieces.end(to: &text) }

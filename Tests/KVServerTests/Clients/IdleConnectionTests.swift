@@ -15,11 +15,11 @@ struct IdleConnectionTests {
 
     init() throws {
         let (channel, service) = (channel, service)
-        let journal = CallJournal(
-            counts: CallCounts(), slowCall: .hours(1), tracer: nil, logger: Logger(label: "test")
+        let journal = RequestObserver(
+            counts: RequestCounts(), slowCall: .hours(1), tracer: nil, logger: Logger(label: "test")
         ) { _, _, _ in [] }
-        let outbox = ClientOutbox(nodeName: "n", journal: journal)
-        let ranges = RangeCalls(
+        let outbox = ClientOutbox(nodeName: "n", requestObserver: journal)
+        let ranges = RangeRequests(
             RangeStreams(loop: channel.eventLoop, drainedBytes: 1) {
                 preconditionFailure("these tests read no ranges")
             })
@@ -55,8 +55,8 @@ struct IdleConnectionTests {
         return payloads
     }
 
-    private func pass(looks: Int) {
-        for _ in 0..<looks { channel.embeddedEventLoop.advanceTime(by: IdleConnections.interval) }
+    private func advance(checks: Int) {
+        for _ in 0..<checks { channel.embeddedEventLoop.advanceTime(by: IdleConnections.interval) }
     }
 
     @Test("an idle connection is pinged, and stays open if the client responds") func answered()
@@ -64,7 +64,7 @@ struct IdleConnectionTests {
     {
         for _ in 0..<3 {
             // The first check after an acknowledgement only registers that activity.
-            pass(looks: IdleConnections.looksBeforePing + 1)
+            advance(checks: IdleConnections.checksBeforePing + 1)
             let question = try #require(try pings().first)
             try send(Self.frame(type: 6, flags: 1, question))
         }
@@ -75,10 +75,10 @@ struct IdleConnectionTests {
     @Test("a connection is closed if its first request arrives too slowly") func trickling() throws
     {
         try send([0, 0, 100, 1, 4, 0, 0, 0, 1])
-        for _ in 0..<IdleConnections.looksBeforeClose {
+        for _ in 0..<IdleConnections.checksBeforeClose {
             #expect(channel.isActive)
             try send([0])
-            pass(looks: 1)
+            advance(checks: 1)
         }
         #expect(!channel.isActive)
     }
@@ -86,10 +86,10 @@ struct IdleConnectionTests {
     @Test("a connection is closed if the client does not respond to the ping") func vanished()
         throws
     {
-        pass(looks: IdleConnections.looksBeforeClose)
+        advance(checks: IdleConnections.checksBeforeClose)
         #expect(try pings().count == 1)
         #expect(channel.isActive)
-        pass(looks: 1)
+        advance(checks: 1)
         #expect(!channel.isActive)
     }
 }
@@ -100,7 +100,7 @@ private final class SilentService: GRPCService {
     private var known: ClientSession?
 
     func session(
-        _ connection: GRPCServerConnection, _ outbox: ClientOutbox, _ ranges: RangeCalls
+        _ connection: GRPCServerConnection, _ outbox: ClientOutbox, _ ranges: RangeRequests
     ) -> ClientSession {
         let loop = EmbeddedEventLoop()
         let session =

@@ -27,7 +27,7 @@ final class RangeHarness {
     private var outcomes: [UInt64: ClientCore.Outcome] = [:]
     private var asked: UInt64 = 0
     /// Closes the channel after 30 s, so that a test that waits for bytes fails instead of hanging.
-    private var patience: Task<Void, Never>?
+    private var watchdog: Task<Void, Never>?
 
     /// Creates a store with this many keys and connects a client to it.
     init(keys: Int) async throws {
@@ -41,7 +41,7 @@ final class RangeHarness {
             ])
         }
         try await channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).get()
-        patience = Task { [channel] in
+        watchdog = Task { [channel] in
             guard (try? await Task.sleep(for: .seconds(30))) != nil else { return }
             try? await channel.close()
         }
@@ -55,19 +55,20 @@ final class RangeHarness {
 
     /// Closes the connection and ends its open ranges.
     func close() async throws {
-        patience?.cancel()
+        watchdog?.cancel()
         try await channel.close()
         try await loop.executeInContext { [service] in service.ranges.close() }
         await loop.shutdownGracefully()
     }
 
     /// Advances the simulated clock.
-    func pass(_ time: TimeAmount) async { await loop.advanceTime(by: time) }
+    func advance(_ time: TimeAmount) async { await loop.advanceTime(by: time) }
 
     // MARK: - Client side
 
     /// Sends a range request, by default for all keys. Returns the request's number, starting at 1.
-    func ask(_ request: RangeRequest = all, timeout: TimeAmount? = nil) async throws -> UInt64 {
+    func sendRange(_ request: RangeRequest = all, timeout: TimeAmount? = nil) async throws -> UInt64
+    {
         var message: [UInt8] = []
         request.encode(into: &message)
         let block = blocks.block(
@@ -111,7 +112,7 @@ final class RangeHarness {
                 messages[call] = message
                 client.engine.consume(stream, bytes: message.count + 5)
             case .finished(let call, let outcome): outcomes[call] = outcome
-            case .drained, .settled, .draining, .pingAnswered: break
+            case .drained, .settingsReceived, .draining, .pingAcknowledged: break
             case .needsBytes: isOver = true
             case .failed(let error): throw error
             }
@@ -146,9 +147,9 @@ final class RangeHarness {
     }
 
     /// Returns whether the whole response has been passed to the connection.
-    func isGiven(_ call: UInt64) async throws -> Bool {
+    func isFullyQueued(_ call: UInt64) async throws -> Bool {
         try await loop.executeInContext { [service] in
-            service.given.contains(RangeService.stream(ofCall: call))
+            service.fullyQueued.contains(RangeService.stream(ofCall: call))
         }
     }
 
@@ -191,7 +192,7 @@ private final class RangeService: GRPCService, @unchecked Sendable {
     private var timeouts: [StreamID: Int64] = [:]
     private(set) var ranges: RangeStreams!
     private(set) var failures: [UInt32: RequestFailure] = [:]
-    private(set) var given: Set<UInt32> = []
+    private(set) var fullyQueued: Set<UInt32> = []
     private var waiting: [UInt32: () -> Void] = [:]
 
     init(keys: Int, loop: any EventLoop) throws {
@@ -217,7 +218,7 @@ private final class RangeService: GRPCService, @unchecked Sendable {
     static func stream(ofCall call: UInt64) -> UInt32 { UInt32(call) * 2 - 1 }
 
     private func ended(_ stream: UInt32, _ failure: RequestFailure?) {
-        if let failure { failures[stream] = failure } else { given.insert(stream) }
+        if let failure { failures[stream] = failure } else { fullyQueued.insert(stream) }
         let status = failure.map { GRPCStatus($0.error) } ?? .ok
         connection?.finish(StreamID(stream), status)
         connection?.flush()
@@ -226,7 +227,7 @@ private final class RangeService: GRPCService, @unchecked Sendable {
 
     /// Runs an action when a request ends, or immediately if it already has.
     func whenEnded(_ stream: UInt32, _ action: @escaping () -> Void) {
-        if failures[stream] != nil || given.contains(stream) { return action() }
+        if failures[stream] != nil || fullyQueued.contains(stream) { return action() }
         waiting[stream] = action
     }
 

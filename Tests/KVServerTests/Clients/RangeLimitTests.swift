@@ -30,10 +30,10 @@ struct RangeLimitTests {
     }
 
     private static func expectEverything(
-        _ answer: (message: [UInt8]?, outcome: ClientCore.Outcome), keys: Int
+        _ response: (message: [UInt8]?, outcome: ClientCore.Outcome), keys: Int
     ) throws {
-        #expect(answer.outcome == .answered(.ok, trailers: []))
-        let message = try #require(answer.message)
+        #expect(response.outcome == .responded(.ok, trailers: []))
+        let message = try #require(response.message)
         #expect(try Etcdserverpb_RangeResponse(serializedBytes: message).kvs.count == keys)
     }
 
@@ -42,11 +42,11 @@ struct RangeLimitTests {
     @Test("the stream is reset if the client stops reading for a minute")
     func stalled() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
-        let call = try await harness.ask()
+        let call = try await harness.sendRange()
         try await harness.await(bytes: RangeHarness.windowBytes)
-        await harness.pass(RangeStreams.stallLimit)
+        await harness.advance(RangeStreams.stallLimit)
         #expect(try await harness.failure(of: call) == nil)
-        await harness.pass(Self.second)
+        await harness.advance(Self.second)
         #expect(try await harness.failure(of: call)?.error == .tooManyRequests)
         Self.expectCutOff(try await harness.readAll(call).outcome, .resourceExhausted)
         #expect(try await harness.isIdle)
@@ -56,12 +56,12 @@ struct RangeLimitTests {
     @Test("a slow client that keeps making progress receives the whole range")
     func slow() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
-        let call = try await harness.ask()
+        let call = try await harness.sendRange()
         for _ in 0..<6 {
-            await harness.pass(RangeStreams.stallLimit - Self.second)
+            await harness.advance(RangeStreams.stallLimit - Self.second)
             try await harness.readSome(of: call)
         }
-        #expect(try await !harness.isGiven(call))
+        #expect(try await !harness.isFullyQueued(call))
         try Self.expectEverything(try await harness.readAll(call), keys: Self.manyKeys)
         #expect(try await harness.isIdle)
         try await harness.close()
@@ -70,12 +70,12 @@ struct RangeLimitTests {
     @Test("the stream is reset if the client leaves the last chunk unread for a minute")
     func stalledAtTheEnd() async throws {
         let harness = try await RangeHarness(keys: Self.someKeys)
-        let call = try await harness.ask()
+        let call = try await harness.sendRange()
         try await harness.await(bytes: RangeHarness.windowBytes)
-        #expect(try await harness.isGiven(call))
-        await harness.pass(RangeStreams.stallLimit)
+        #expect(try await harness.isFullyQueued(call))
+        await harness.advance(RangeStreams.stallLimit)
         #expect(try await !harness.isIdle)
-        await harness.pass(Self.second)
+        await harness.advance(Self.second)
         #expect(try await harness.isIdle)
         Self.expectCutOff(try await harness.readAll(call).outcome, .resourceExhausted)
         try await harness.close()
@@ -84,9 +84,9 @@ struct RangeLimitTests {
     @Test("a client that reads the last chunk just within the stall timeout receives it")
     func slowAtTheEnd() async throws {
         let harness = try await RangeHarness(keys: Self.someKeys)
-        let call = try await harness.ask()
+        let call = try await harness.sendRange()
         try await harness.await(bytes: RangeHarness.windowBytes)
-        await harness.pass(RangeStreams.stallLimit)
+        await harness.advance(RangeStreams.stallLimit)
         try Self.expectEverything(try await harness.readAll(call), keys: Self.someKeys)
         #expect(try await harness.isIdle)
         try await harness.close()
@@ -100,13 +100,13 @@ struct RangeLimitTests {
         var request = RangeHarness.all
         request.sortOrder = .descend
         request.sortTarget = .value
-        let call = try await harness.ask(request)
+        let call = try await harness.sendRange(request)
         for _ in 0..<3 {
-            await harness.pass(.nanoseconds(RangeStreams.sortedLimit.nanoseconds / 3))
+            await harness.advance(.nanoseconds(RangeStreams.sortedLimit.nanoseconds / 3))
             try await harness.readSome(of: call)
         }
         #expect(try await harness.failure(of: call) == nil)
-        await harness.pass(Self.second)
+        await harness.advance(Self.second)
         let failure = try #require(try await harness.failure(of: call))
         #expect(failure.error == .tooManyRequests)
         #expect(failure.detail.contains("sorted"))
@@ -117,11 +117,11 @@ struct RangeLimitTests {
     @Test("the stream is reset if the client's deadline expires during the response")
     func deadline() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
-        let call = try await harness.ask(timeout: .seconds(5))
+        let call = try await harness.sendRange(timeout: .seconds(5))
         try await harness.await(bytes: RangeHarness.windowBytes)
-        await harness.pass(.seconds(4))
+        await harness.advance(.seconds(4))
         #expect(try await harness.failure(of: call) == nil)
-        await harness.pass(Self.second)
+        await harness.advance(Self.second)
         #expect(try await harness.failure(of: call)?.error == .deadlineExceeded)
         // The reset code is CANCEL, which clients report as an exceeded deadline.
         Self.expectCutOff(try await harness.readAll(call).outcome, .canceled)
@@ -133,8 +133,8 @@ struct RangeLimitTests {
     func deadlineBeforeItsTurn() async throws {
         let harness = try await RangeHarness(keys: Self.manyKeys)
         var calls: [UInt64] = []
-        for _ in 0..<200 { calls.append(try await harness.ask(timeout: .seconds(5))) }
-        await harness.pass(.seconds(5))
+        for _ in 0..<200 { calls.append(try await harness.sendRange(timeout: .seconds(5))) }
+        await harness.advance(.seconds(5))
         for call in calls {
             #expect(try await harness.failure(of: call)?.error == .deadlineExceeded)
         }
@@ -146,7 +146,7 @@ struct RangeLimitTests {
         let harness = try await RangeHarness(keys: 3)
         try await harness.setSocketLate(true)
         for _ in 0..<10 {
-            let call = try await harness.ask()
+            let call = try await harness.sendRange()
             await harness.settle(call)
             #expect(try await harness.failure(of: call) == nil)
         }

@@ -53,7 +53,7 @@ struct HTTPConnectionTests {
         "POST \(path) HTTP/1.1\r\nhost: x\r\ncontent-length: \(count)\r\n\r\n\(body)"
     }
 
-    private func answer(_ channel: EmbeddedChannel) throws -> String {
+    private func readResponse(_ channel: EmbeddedChannel) throws -> String {
         var text = ""
         while let bytes = try channel.readOutbound(as: ByteBuffer.self) {
             text += String(buffer: bytes)
@@ -66,7 +66,7 @@ struct HTTPConnectionTests {
         let channel = try connect()
         loop.advanceTime(by: .minutes(9))
         try send(begin("/body", "", of: 0), channel)
-        #expect(try answer(channel).hasPrefix("HTTP/1.1 200 OK"))
+        #expect(try readResponse(channel).hasPrefix("HTTP/1.1 200 OK"))
         loop.advanceTime(by: .minutes(9))
         #expect(channel.isActive)
         loop.advanceTime(by: .minutes(2))
@@ -79,9 +79,9 @@ struct HTTPConnectionTests {
         loop.advanceTime(by: .seconds(50))
         try send("2", channel)
         loop.advanceTime(by: .seconds(50))
-        #expect(try answer(channel) == "")
+        #expect(try readResponse(channel) == "")
         loop.advanceTime(by: .seconds(30))
-        #expect(try answer(channel).hasPrefix("HTTP/1.1 408 Request Timeout"))
+        #expect(try readResponse(channel).hasPrefix("HTTP/1.1 408 Request Timeout"))
         #expect(!channel.isActive)
     }
 
@@ -91,7 +91,7 @@ struct HTTPConnectionTests {
         loop.advanceTime(by: .hours(5))
         #expect(channel.isActive)
         try #require(exchanges.all.first).respond(.ok, "at last")
-        #expect(try answer(channel).hasSuffix("at last"))
+        #expect(try readResponse(channel).hasSuffix("at last"))
     }
 
     @Test("the oldest incomplete request is rejected when request bodies exceed the memory limit")
@@ -103,17 +103,17 @@ struct HTTPConnectionTests {
             channels.append(channel)
             loop.advanceTime(by: .seconds(1))
         }
-        #expect(try answer(channels[0]).hasPrefix("HTTP/1.1 503 Service Unavailable"))
+        #expect(try readResponse(channels[0]).hasPrefix("HTTP/1.1 503 Service Unavailable"))
         for channel in channels[1...] {
-            #expect(try answer(channel) == "")
+            #expect(try readResponse(channel) == "")
             try send("0123456789", channel)
-            #expect(try answer(channel).hasPrefix("HTTP/1.1 200 OK"))
+            #expect(try readResponse(channel).hasPrefix("HTTP/1.1 200 OK"))
         }
         // A client that disconnects releases its bytes from the limit.
         for _ in 0..<9 {
             let channel = try connect()
             try send(begin("/body", String(repeating: "x", count: 30), of: 40), channel)
-            #expect(try answer(channel) == "")
+            #expect(try readResponse(channel) == "")
             try channel.close().wait()
         }
     }
@@ -122,10 +122,10 @@ struct HTTPConnectionTests {
         let channel = try connect()
         channel.isWritable = false
         try send(begin("/body", "a", of: 1) + begin("/body", "b", of: 1), channel)
-        #expect(try answer(channel) == "")
+        #expect(try readResponse(channel) == "")
         channel.isWritable = true
         channel.pipeline.fireChannelWritabilityChanged()
-        #expect(try answer(channel).components(separatedBy: "200 OK").count == 3)
+        #expect(try readResponse(channel).components(separatedBy: "200 OK").count == 3)
     }
 
     @Test("reading pauses while a pipelined request is queued")
@@ -135,7 +135,7 @@ struct HTTPConnectionTests {
         try channel.pipeline.syncOperations.addHandler(reads, position: .first)
         try send(begin("/stream", "", of: 0), channel)
         let exchange = try #require(exchanges.all.first)
-        exchange.noticesEnd = true
+        exchange.detectsDisconnect = true
         channel.pipeline.read()
         #expect(reads.count == 1, "reading must continue, to detect a disconnect")
         try send(begin("/stream", "", of: 0) + begin("/stream", "", of: 0), channel)
@@ -143,7 +143,7 @@ struct HTTPConnectionTests {
         #expect(reads.count == 1 && exchanges.all.count == 1)
         for _ in 0..<3 { try #require(exchanges.all.last).respond(.ok, "") }
         #expect(reads.count == 2 && exchanges.all.count == 3)
-        #expect(try answer(channel).components(separatedBy: "200 OK").count == 4)
+        #expect(try readResponse(channel).components(separatedBy: "200 OK").count == 4)
     }
 
     @Test(
@@ -158,9 +158,9 @@ struct HTTPConnectionTests {
     func malformed(text: String, status: String) throws {
         let channel = try connect()
         try send(begin("/stream", "", of: 0) + text, channel)
-        #expect(try answer(channel) == "")
+        #expect(try readResponse(channel) == "")
         try #require(exchanges.all.first).respond(.ok, "first")
-        let answer = try answer(channel)
+        let answer = try readResponse(channel)
         #expect(answer.contains("\r\n\r\nfirstHTTP/1.1 \(status)\r\n"), "\(answer)")
         #expect(answer.contains("\"code\":3") && answer.contains("connection: close"))
         loop.advanceTime(by: .seconds(2))
@@ -175,7 +175,7 @@ struct HTTPConnectionTests {
         exchange.begin(.ok, type: "text/plain")
         exchange.send(Array("one".utf8))
         exchange.end()
-        let answer = try answer(channel)
+        let answer = try readResponse(channel)
         #expect(
             answer.contains("connection: close") && answer.hasSuffix("\r\n\r\none"), "\(answer)")
         loop.advanceTime(by: .seconds(2))

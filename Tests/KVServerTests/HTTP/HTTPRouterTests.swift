@@ -26,7 +26,7 @@ struct HTTPRouterTests {
         try channel.writeInbound(ByteBuffer(string: text))
     }
 
-    private func answer() throws -> String {
+    private func readResponse() throws -> String {
         var text = ""
         while let bytes = try channel.readOutbound(as: ByteBuffer.self) {
             text += String(buffer: bytes)
@@ -50,25 +50,25 @@ struct HTTPRouterTests {
         registerEcho()
         try connect()
         try send("POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 8\r\n\r\n1234")
-        #expect(try answer() == "")
+        #expect(try readResponse() == "")
         try send("5678POST /echo HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n")
-        #expect(try answer().hasSuffix("\r\n\r\n12345678"))
+        #expect(try readResponse().hasSuffix("\r\n\r\n12345678"))
         try send("3\r\nabc\r\n0\r\n\r\n")
-        #expect(try answer().hasSuffix("\r\n\r\nabc"))
+        #expect(try readResponse().hasSuffix("\r\n\r\nabc"))
     }
 
     @Test("an unexpected request body is ignored") func uselessBody() throws {
         registerEcho()
         try connect()
         try send("GET /query?a=1 HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}")
-        #expect(try answer().hasSuffix("a=1"))
+        #expect(try readResponse().hasSuffix("a=1"))
     }
 
     @Test("the query is decoded, and a name without = has an empty value") func query() throws {
         registerEcho()
         try connect()
         try send("GET /query?a=1&verbose&b=%2Fx+y%zz HTTP/1.1\r\nhost: x\r\n\r\n")
-        #expect(try answer().hasSuffix("a=1;verbose=;b=/x y%zz"))
+        #expect(try readResponse().hasSuffix("a=1;verbose=;b=/x y%zz"))
     }
 
     @Test(
@@ -86,7 +86,7 @@ struct HTTPRouterTests {
         try connect()
         try send("\(request) HTTP/1.1\r\nhost: x\r\n\(header)\r\n")
         if header.contains("chunked") { try send("9\r\n123456789\r\n") }
-        let answer = try answer()
+        let answer = try readResponse()
         #expect(answer.hasPrefix("HTTP/1.1 \(status)\r\n"), "\(answer)")
         #expect(answer.contains(text), "\(answer)")
         #expect(answer.contains("connection: close"), "\(answer)")
@@ -97,9 +97,9 @@ struct HTTPRouterTests {
         try connect()
         try send(
             "POST /echo HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 2\r\n\r\n")
-        #expect(try answer() == "HTTP/1.1 100 Continue\r\n\r\n")
+        #expect(try readResponse() == "HTTP/1.1 100 Continue\r\n\r\n")
         try send("ok")
-        #expect(try answer().hasSuffix("ok"))
+        #expect(try readResponse().hasSuffix("ok"))
     }
 
     @Test("a streamed response is chunked, and reports writability and a disconnect")
@@ -112,18 +112,18 @@ struct HTTPRouterTests {
         try connect()
         try send("GET /stream HTTP/1.1\r\nhost: x\r\n\r\n")
         let exchange = try #require(exchanges.first)
-        var (hasRoom, hasLeft) = (false, false)
-        exchange.becameWritable = { hasRoom = true }
+        var (isWritable, hasLeft) = (false, false)
+        exchange.becameWritable = { isWritable = true }
         exchange.clientLeft = { hasLeft = true }
         exchange.send(Array("one".utf8))
         exchange.flush()
-        #expect(try answer().hasSuffix("3\r\none\r\n"))
+        #expect(try readResponse().hasSuffix("3\r\none\r\n"))
         channel.isWritable = false
         channel.pipeline.fireChannelWritabilityChanged()
-        #expect(!exchange.isWritable && !hasRoom)
+        #expect(!exchange.isWritable && !isWritable)
         channel.isWritable = true
         channel.pipeline.fireChannelWritabilityChanged()
-        #expect(hasRoom)
+        #expect(isWritable)
         try channel.close().wait()
         #expect(hasLeft)
         exchange.send(Array("into the void".utf8))

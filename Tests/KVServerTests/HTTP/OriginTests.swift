@@ -9,7 +9,7 @@ import Testing
 @Suite("Cross-origin requests from browsers")
 struct OriginTests {
     /// Returns the response to a request with these headers, sent to a member at `db:2379`.
-    private func answer(
+    private func send(
         _ method: String, _ headers: [String], allowed: [String] = []
     ) throws -> String {
         let loop = EmbeddedEventLoop()
@@ -37,39 +37,39 @@ struct OriginTests {
 
     @Test("a request without an Origin header is served")
     func programs() throws {
-        #expect(try answer("POST", []).hasSuffix("served"))
+        #expect(try send("POST", []).hasSuffix("served"))
     }
 
     @Test("a cross-origin POST is rejected with a hint about --cors")
     func foreignPage() throws {
         for origin in [Self.foreign, "origin: null", "origin: http://db"] {
-            let answer = try answer("POST", [origin, "x-martlet-request: 1"])
+            let answer = try send("POST", [origin, "x-martlet-request: 1"])
             #expect(answer.hasPrefix("http/1.1 403"), "\(origin): \(answer)")
             #expect(answer.contains("--cors="))
         }
-        #expect(try !answer("GET", [Self.foreign]).contains("access-control"))
-        #expect(try !answer("OPTIONS", [Self.foreign]).contains("access-control"))
+        #expect(try !send("GET", [Self.foreign]).contains("access-control"))
+        #expect(try !send("OPTIONS", [Self.foreign]).contains("access-control"))
     }
 
     @Test("a same-origin POST is served only with the X-Martlet-Request header")
     func ownPage() throws {
         for origin in ["origin: http://db:2379", "origin: https://DB:2379"] {
-            #expect(try answer("POST", [origin, "X-Martlet-Request: 1"]).hasSuffix("served"))
-            #expect(try answer("POST", [origin]).hasPrefix("http/1.1 403"))
+            #expect(try send("POST", [origin, "X-Martlet-Request: 1"]).hasSuffix("served"))
+            #expect(try send("POST", [origin]).hasPrefix("http/1.1 403"))
         }
     }
 
     @Test("an allowed origin passes the preflight and can read responses")
     func allowedPage() throws {
         for allowed in ["https://elsewhere.example", "HTTPS://Elsewhere.Example", "*"] {
-            let question = try answer("OPTIONS", [Self.foreign], allowed: [allowed])
+            let question = try send("OPTIONS", [Self.foreign], allowed: [allowed])
             #expect(question.hasPrefix("http/1.1 200"))
             #expect(question.contains("access-control-allow-headers: accept"))
-            let answer = try answer("POST", [Self.foreign], allowed: [allowed])
+            let answer = try send("POST", [Self.foreign], allowed: [allowed])
             #expect(answer.contains("access-control-allow-origin: https://elsewhere.example\r\n"))
             #expect(answer.hasSuffix("served"))
         }
-        let other = try answer("POST", [Self.foreign], allowed: ["https://other.example"])
+        let other = try send("POST", [Self.foreign], allowed: ["https://other.example"])
         #expect(other.hasPrefix("http/1.1 403"))
     }
 }

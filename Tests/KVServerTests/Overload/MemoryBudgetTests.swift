@@ -135,7 +135,7 @@ final class MemoryBudgetTests {
         let rows = (0..<UsageTable.maxRows + 5).map {
             table.join(address: address, user: Array("u\($0)".utf8))
         }
-        for lease: Int64 in [1, 2, 1] { table.noteRenewal(of: lease, in: rows[1]) }
+        for lease: Int64 in [1, 2, 1] { table.recordRenewal(of: lease, in: rows[1]) }
         table.leave(rows[0])
         _ = table.join(address: address, user: Array("new".utf8))
         let report = table.report(open: [(rows[1], 3, 10), (rows[1], 4, 20)])

@@ -13,10 +13,10 @@ import Testing
 /// Checks that a client certificate's common name reaches the handlers over HTTP/1.1 and gRPC.
 @Suite("The common name of a client certificate", .needs(.curl, .openssl), .serialized)
 final class CertificateNameTests {
-    private let authority: TestAuthority
+    private let authority: TestCA
     private let loop = SocketLoop()
 
-    init() throws { authority = try TestAuthority() }
+    init() throws { authority = try TestCA() }
 
     deinit { loop.shutdownGracefully { _ in } }
 
@@ -28,7 +28,7 @@ final class CertificateNameTests {
             certificate: TLSFile(own.certificate, setting: "--cert-file"),
             key: TLSFile(own.key, setting: "--key-file"))
         if verifiesPeer {
-            options.authorities = TLSFile(authority.certificate, setting: "--trusted-ca-file")
+            options.caFile = TLSFile(authority.certificate, setting: "--trusted-ca-file")
         }
         options.verifiesPeer = verifiesPeer
         options.protocols = ["http/1.1", "h2"]
@@ -62,15 +62,15 @@ final class CertificateNameTests {
 
     /// Returns the names that the server sees for this client certificate, over HTTP/1.1 and
     /// HTTP/2.
-    private func names(_ port: Int, _ pair: TestAuthority.Pair?) throws -> [String] {
+    private func names(_ port: Int, _ pair: TestCA.Pair?) throws -> [String] {
         try ["--http1.1", "--http2-prior-knowledge"].map { version in
-            let answer = try run(
+            let response = try run(
                 "curl",
                 ["-sSi", version, "--cacert", authority.certificate]
                     + (pair?.flags ?? []) + ["https://127.0.0.1:\(port)/"])
-            let lines = answer.output.split(whereSeparator: \.isNewline)
+            let lines = response.output.split(whereSeparator: \.isNewline)
             let message = lines.first { $0.hasPrefix("grpc-message: ") }?.dropFirst(14)
-            return String(message ?? lines.last ?? "\(answer)")
+            return String(message ?? lines.last ?? "\(response)")
         }
     }
 

@@ -16,26 +16,26 @@ import Testing
 /// Tests the sender and receiver of snapshot transfers against a fake peer.
 @Suite("Snapshot links", .serialized)
 struct SnapshotLinkTests {
-    private static let patience = TimeAmount.milliseconds(400)
+    private static let progressTimeout = TimeAmount.milliseconds(400)
     private static let sender: MemberID = 1
     private static let receiver: MemberID = 2
     private static let clusterID: UInt64 = 99
 
-    private let folder: URL
+    private let directory: URL
     private let disk: DiskThread
     private let loop = SocketLoop()
 
     init() throws {
-        folder = FileManager.default.temporaryDirectory
+        directory = FileManager.default.temporaryDirectory
             .appendingPathComponent("martlet-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        disk = DiskThread(directory: folder.path)
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
+        disk = DiskThread(directory: directory.path)
     }
 
     private func end() {
         disk.close()
         loop.shutdownGracefully { _ in }
-        try? FileManager.default.removeItem(at: folder)
+        try? FileManager.default.removeItem(at: directory)
     }
 
     private static func hello(_ kind: PeerHello.LinkKind) -> PeerHello {
@@ -99,17 +99,17 @@ struct SnapshotLinkTests {
 
     /// Sends a snapshot file of this size, and returns the outcome and the elapsed time.
     private func send(
-        byteCount: Int, to peer: any Channel, patience: TimeAmount = Self.patience
+        byteCount: Int, to peer: any Channel, patience: TimeAmount = Self.progressTimeout
     ) async throws -> (delivery: SnapshotDelivery, time: Duration) {
         try Data(repeating: 7, count: byteCount)
-            .write(to: folder.appendingPathComponent(SnapshotName.file(5)))
+            .write(to: directory.appendingPathComponent(SnapshotName.file(5)))
         let endpoint = Endpoint(host: "127.0.0.1", port: try #require(peer.localAddress?.port))
         let start = ContinuousClock.now
         let outcome = loop.makePromise(of: SnapshotDelivery.self)
         try await loop.submit { [loop, disk] in
             SnapshotSender(
                 file: SnapshotName.file(5), index: 5, term: 1, hello: Self.hello(.snapshot),
-                dialer: PeerDialer(loop), disk: disk, patience: patience
+                dialer: PeerDialer(loop), disk: disk, progressTimeout: patience
             ) { outcome.succeed($0) }.start(to: endpoint)
         }.get()
         let delivery = try await outcome.futureResult.get()
@@ -121,7 +121,7 @@ struct SnapshotLinkTests {
         defer { end() }
         let peer = try await peer(reads: .atOnce, acknowledges: true)
         let result = try await send(byteCount: 3 << 20, to: peer)
-        #expect(result.delivery == .taken)
+        #expect(result.delivery == .delivered)
         try await peer.close()
     }
 
@@ -153,7 +153,7 @@ struct SnapshotLinkTests {
         defer { end() }
         let peer = try await peer(reads: .after(.seconds(7)), acknowledges: true)
         let result = try await send(byteCount: 64 << 20, to: peer, patience: .seconds(30))
-        #expect(result.delivery == .taken)
+        #expect(result.delivery == .delivered)
         #expect(result.time >= .seconds(7))
         try await peer.close()
     }
@@ -205,7 +205,7 @@ struct SnapshotLinkTests {
                 incarnation: 1, settings: ReplicaSettings(), loop: loop,
                 security: try ConnectionSecurity(
                     TLSSettings(), loop: loop, logger: Logger(label: "test")),
-                directory: folder.path, readDisk: disk, logger: Logger(label: "test"))
+                directory: directory.path, readDisk: disk, logger: Logger(label: "test"))
             let bound = NIOLoopBound(network, eventLoop: loop)
             try network.start(
                 listeningOn: [Endpoint(host: "127.0.0.1", port: port)],

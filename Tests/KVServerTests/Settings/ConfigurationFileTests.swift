@@ -6,17 +6,17 @@ import Testing
 /// produce.
 @Suite("A server's configuration file")
 struct ConfigurationFileTests {
-    private func settings(_ text: String) throws -> GivenSettings {
+    private func settings(_ text: String) throws -> RawSettings {
         try ConfigurationFile.settings(in: Array(text.utf8), called: "m.yaml")
     }
 
-    private func refusal(_ text: String) throws -> String {
+    private func rejection(_ text: String) throws -> String {
         let error = #expect(throws: StartupError.self) {
             let settings = try settings(text)
-            try settings.checkRefused()
+            try settings.checkRejected()
             _ = try ServerConfiguration(settings)
         }
-        #expect(error?.exitStatus == .wrongSettings)
+        #expect(error?.exitStatus == .invalidSettings)
         return error?.description ?? ""
     }
 
@@ -63,7 +63,7 @@ struct ConfigurationFileTests {
                 """
             let tls = try ServerConfiguration(try settings(group)).tls
             let own = side == "client" ? tls.clients : tls.members
-            #expect(own?.authorities?.path == "ca" && own?.verifiesPeer == true)
+            #expect(own?.caFile?.path == "ca" && own?.verifiesPeer == true)
             return (tls, own?.allowedCommonNames, own?.allowedHosts)
         }
         let (tls, names, hosts) = try options("allowed-cn: [a, 'B, Inc'], allowed-hostname: []")
@@ -84,8 +84,8 @@ struct ConfigurationFileTests {
                 {auth-token-ttl: 0, bcrypt-cost: 0, self-signed-cert-validity: 0, auto-tls: true, \
                 warning-unary-request-duration: 0, watch-progress-notify-interval: 0}
                 """))
-        #expect(zeros.users.tokenLife == .seconds(300) && zeros.users.bcryptCost == 10)
-        #expect(zeros.slowCall == .milliseconds(300))
+        #expect(zeros.auth.tokenTTL == .seconds(300) && zeros.auth.bcryptCost == 10)
+        #expect(zeros.slowRequestThreshold == .milliseconds(300))
         #expect(zeros.replica.watchProgressMicroseconds == 600_000_000)
     }
 
@@ -130,7 +130,7 @@ struct ConfigurationFileTests {
             ),
         ])
     func complaints(text: String, expected: String) throws {
-        let refusal = try refusal(text)
+        let refusal = try rejection(text)
         #expect(refusal.contains(expected), "\(refusal)")
     }
 

@@ -7,8 +7,8 @@ import Testing
 /// Parses arguments and environment variables as kvserver does.
 private func given(
     _ arguments: [String], _ environment: [String: String] = [:]
-) throws -> GivenSettings {
-    try GivenSettings(ServerCommandLine(arguments), environment: environment)
+) throws -> RawSettings {
+    try RawSettings(ServerCommandLine(arguments), environment: environment)
 }
 
 private func configuration(
@@ -18,11 +18,11 @@ private func configuration(
 }
 
 /// Returns the error message for settings that must be rejected.
-private func refusal(
+private func rejection(
     _ arguments: [String], _ environment: [String: String] = [:]
 ) throws -> String {
     let error = #expect(throws: StartupError.self) { try configuration(arguments, environment) }
-    #expect(error?.exitStatus == .wrongSettings)
+    #expect(error?.exitStatus == .invalidSettings)
     return error?.description ?? ""
 }
 
@@ -48,11 +48,11 @@ struct ServerSettingsTests {
     func table() throws {
         #expect(Set(FlagTable.names).count == FlagTable.names.count)
         for flag in FlagTable.all {
-            var settings = GivenSettings()
-            try settings.give(flag, flag.usual, source: flag.name)
-            #expect(settings.notes == [])
-            try settings.checkRefused()
-            #expect(SettingsHelp.text.contains("  --\(flag.name) ") == flag.isHonoured)
+            var settings = RawSettings()
+            try settings.set(flag, flag.defaultValue, source: flag.name)
+            #expect(settings.warnings == [])
+            try settings.checkRejected()
+            #expect(SettingsHelp.text.contains("  --\(flag.name) ") == flag.isSupported)
         }
     }
 
@@ -88,14 +88,14 @@ struct ServerSettingsTests {
 
     @Test("an unknown or malformed flag is rejected with a suggestion")
     func slips() throws {
-        #expect(try refusal(["--datadir", "/x"]).contains("try --data-dir"))
-        #expect(try refusal(["--listen-cleint-urls=x"]).contains("try --listen-client-urls"))
-        #expect(try refusal(["--name"]).contains("--name has no value"))
-        #expect(try refusal(["--name", "--data-dir", "/x"]).contains("--name has no value"))
-        #expect(try refusal(["--pre-vote", "false"]).contains("write --pre-vote=false"))
-        #expect(try refusal(["serve"]).contains("is neither a command"))
-        #expect(try refusal(["--initial-cluster", ""]).contains("is empty"))
-        #expect(try refusal(["--quota-backend-bytes=8GiB"]).contains("a unit: 8589934592"))
+        #expect(try rejection(["--datadir", "/x"]).contains("try --data-dir"))
+        #expect(try rejection(["--listen-cleint-urls=x"]).contains("try --listen-client-urls"))
+        #expect(try rejection(["--name"]).contains("--name has no value"))
+        #expect(try rejection(["--name", "--data-dir", "/x"]).contains("--name has no value"))
+        #expect(try rejection(["--pre-vote", "false"]).contains("write --pre-vote=false"))
+        #expect(try rejection(["serve"]).contains("is neither a command"))
+        #expect(try rejection(["--initial-cluster", ""]).contains("is empty"))
+        #expect(try rejection(["--quota-backend-bytes=8GiB"]).contains("a unit: 8589934592"))
     }
 
     @Test("unknown environment variables are reported, with the closest known name")
@@ -117,10 +117,10 @@ struct ServerSettingsTests {
     @Test("the error for an invalid value names its environment variable")
     func complaints() throws {
         #expect(
-            try refusal([], ["ETCD_HEARTBEAT_INTERVAL": "fast"]).hasPrefix(
+            try rejection([], ["ETCD_HEARTBEAT_INTERVAL": "fast"]).hasPrefix(
                 "ETCD_HEARTBEAT_INTERVAL"))
         #expect(
-            try refusal([], ["ETCD_LISTEN_CLIENT_URLS": "unix://a:1"])
+            try rejection([], ["ETCD_LISTEN_CLIENT_URLS": "unix://a:1"])
                 .hasPrefix("ETCD_LISTEN_CLIENT_URLS has"))
     }
 
@@ -128,28 +128,28 @@ struct ServerSettingsTests {
         "an unsupported security setting is rejected rather than ignored",
         arguments: ["--host-whitelist=a"])
     func protection(flag: String) throws {
-        #expect(try refusal([flag]).contains("is not supported"))
+        #expect(try rejection([flag]).contains("is not supported"))
         let name = String(flag.dropFirst(2).prefix { $0 != "=" })
         let value = flag.split(separator: "=").dropFirst().first.map(String.init) ?? "true"
         let variable = "ETCD_" + name.uppercased().replacing("-", with: "_")
-        #expect(try refusal([], [variable: value]).contains(variable))
+        #expect(try rejection([], [variable: value]).contains(variable))
         // An empty value is the same as the default, so it is accepted.
         _ = try configuration(["--\(name)="])
     }
 
     @Test("an ignored setting produces a warning unless it has its default value")
     func notes() throws {
-        let notes = try given(["--enable-v2", "--max-wals=5", "--backend-batch-limit=10"]).notes
+        let notes = try given(["--enable-v2", "--max-wals=5", "--backend-batch-limit=10"]).warnings
         #expect(notes.count == 2)
-        #expect(try given(["--log-outputs=stderr", "--logger=zap"]).notes == [])
+        #expect(try given(["--log-outputs=stderr", "--logger=zap"]).warnings == [])
         #expect(notes.contains { $0.hasPrefix("--backend-batch-limit has no effect: there is no") })
     }
 
     @Test("advertising a wildcard address produces a warning")
     func everywhere() throws {
         let listen = "--listen-client-urls=http://0.0.0.0:1"
-        #expect(try configuration([listen]).notes.first?.contains("http://0.0.0.0:1") == true)
-        #expect(try configuration([listen, "--advertise-client-urls=http://a:1"]).notes == [])
+        #expect(try configuration([listen]).warnings.first?.contains("http://0.0.0.0:1") == true)
+        #expect(try configuration([listen, "--advertise-client-urls=http://a:1"]).warnings == [])
     }
 
     @Test(
@@ -173,7 +173,7 @@ struct ServerSettingsTests {
         "an invalid auto-compaction retention is rejected",
         arguments: [["1.5"], ["-1"], ["-1h"], ["soon"], ["1h", "--auto-compaction-mode=revision"]])
     func badRetention(arguments: [String]) throws {
-        let text = try refusal(["--auto-compaction-retention"] + arguments)
+        let text = try rejection(["--auto-compaction-retention"] + arguments)
         #expect(text.contains("--auto-compaction-retention is"))
     }
 

@@ -9,7 +9,7 @@ import Testing
 struct TLSSettingsTests {
     private func settings(_ arguments: [String]) throws -> TLSSettings {
         try ServerConfiguration(
-            GivenSettings(ServerCommandLine(arguments), environment: [:])
+            RawSettings(ServerCommandLine(arguments), environment: [:])
         ).tls
     }
 
@@ -28,11 +28,11 @@ struct TLSSettingsTests {
         #expect(try settings(Self.pair + ["--trusted-ca-file=a"]).clients?.verifiesPeer == true)
         let open = try settings(Self.pair + ["--client-cert-auth"])
         #expect(open.clients?.verifiesPeer == true)
-        #expect(open.notes.first?.contains("every CA that this machine trusts") == true)
-        #expect(open.notes.last?.contains("also accepts plaintext connections") == true)
+        #expect(open.warnings.first?.contains("every CA that this machine trusts") == true)
+        #expect(open.warnings.last?.contains("also accepts plaintext connections") == true)
         let closed = try settings(
             Self.pair + ["--trusted-ca-file=a", "--listen-client-urls=https://a:1"])
-        #expect(closed.notes.isEmpty)
+        #expect(closed.warnings.isEmpty)
         // Outbound peer connections always verify the peer's certificate.
         let members = try settings(Self.peerPair)
         #expect(members.members?.verifiesPeer == false && members.dialing?.verifiesPeer == true)
@@ -86,7 +86,7 @@ struct TLSSettingsTests {
         ])
     func refused(arguments: [String], text: String) throws {
         let error = #expect(throws: StartupError.self) { try settings(arguments) }
-        #expect(error?.exitStatus == .wrongSettings)
+        #expect(error?.exitStatus == .invalidSettings)
         #expect(error?.description.contains(text) == true, "\(error?.description ?? "")")
     }
 
@@ -117,35 +117,35 @@ struct TLSSettingsTests {
 
 @Suite("TLS files")
 struct TLSFileTests {
-    private func source(_ pair: TestAuthority.Pair, ca: String? = nil) throws -> TLSSource {
+    private func source(_ pair: TestCA.Pair, ca: String? = nil) throws -> TLSSource {
         var options = TLSOptions()
         options.identity = .files(
             certificate: TLSFile(pair.certificate, setting: "--cert-file"),
             key: TLSFile(pair.key, setting: "--key-file"))
-        options.authorities = ca.map { TLSFile($0, setting: "--trusted-ca-file") }
+        options.caFile = ca.map { TLSFile($0, setting: "--trusted-ca-file") }
         options.verifiesPeer = ca != nil
         return try TLSSource(options, isServer: true)
     }
 
-    private func complaint(_ pair: TestAuthority.Pair, ca: String? = nil) -> String {
+    private func errorMessage(_ pair: TestCA.Pair, ca: String? = nil) -> String {
         let error = #expect(throws: TLSFileError.self) { try source(pair, ca: ca) }
         return error?.description ?? ""
     }
 
     @Test("the error for an unusable TLS file names the file, cause and remedy", .needs(.openssl))
     func complaints() throws {
-        let authority = try TestAuthority()
+        let authority = try TestCA()
         let pair = try authority.issue("one")
         let other = try authority.issue("two")
         func with(_ certificate: String? = nil, key: String? = nil) -> String {
-            complaint(.init(certificate: certificate ?? pair.certificate, key: key ?? pair.key))
+            errorMessage(.init(certificate: certificate ?? pair.certificate, key: key ?? pair.key))
         }
         let mixed = with(key: other.key)
         #expect(
             mixed.hasPrefix("the key in --key-file \(other.key) does not match the certificate"))
         #expect(mixed.contains("\"CN=one\" (serial "))
         #expect(with("/nowhere").contains("cannot read --cert-file /nowhere: No such file"))
-        #expect(with(authority.folder.path).contains("Is a directory"))
+        #expect(with(authority.directory.path).contains("Is a directory"))
         #expect(with(pair.key).contains("has no certificate, only \"PRIVATE KEY\""))
         #expect(with(key: pair.certificate).contains("has no private key"))
         try authority.write("", "empty")
@@ -158,12 +158,12 @@ struct TLSFileTests {
             authority.path("locked"),
         ])
         #expect(with(key: authority.path("locked")).contains("is encrypted"))
-        #expect(complaint(pair, ca: pair.key).hasPrefix("--trusted-ca-file"))
+        #expect(errorMessage(pair, ca: pair.key).hasPrefix("--trusted-ca-file"))
     }
 
     @Test("PEM files are accepted with the extras that editors and openssl add", .needs(.openssl))
     func forms() throws {
-        let authority = try TestAuthority()
+        let authority = try TestCA()
         let pair = try authority.issue("one")
         let text = try String(contentsOfFile: pair.certificate, encoding: .utf8)
         let readable = try authority.openssl(["x509", "-text", "-in", pair.certificate])
@@ -187,24 +187,24 @@ struct TLSFileTests {
         "changed files are reloaded, and the previous ones stay in use while they are unusable",
         .needs(.openssl))
     func reload() throws {
-        let authority = try TestAuthority()
+        let authority = try TestCA()
         let first = try authority.issue("one")
         let second = try authority.issue("two")
         let source = try source(first)
-        var told: [String] = []
+        var reported: [String] = []
         source.changed = { change in
             switch change {
-            case .reloaded(let material): told.append(material.certificate?.subject.text ?? "")
-            case .unusable(let error): told.append(error.cause)
+            case .reloaded(let material): reported.append(material.certificate?.subject.text ?? "")
+            case .unusable(let error): reported.append(error.cause)
             }
         }
         func name() -> String? { source.current.certificate?.subject.commonName }
-        #expect(name() == "one" && told.isEmpty)
+        #expect(name() == "one" && reported.isEmpty)
         #expect(rename(second.certificate, first.certificate) == 0)
         // The new certificate does not match the old key yet.
         #expect(name() == "one" && name() == "one")
-        #expect(told.count == 1 && told[0].contains("does not match"))
+        #expect(reported.count == 1 && reported[0].contains("does not match"))
         #expect(rename(second.key, first.key) == 0)
-        #expect(name() == "two" && told.last == "CN=two" && told.count == 2)
+        #expect(name() == "two" && reported.last == "CN=two" && reported.count == 2)
     }
 }

@@ -17,7 +17,7 @@ struct LogWriterTests {
     /// Submits batches to a writer one at a time, as the log does.
     ///
     /// `@unchecked Sendable`: used on its loop only.
-    private final class Author: @unchecked Sendable {
+    private final class BatchSource: @unchecked Sendable {
         private let loop: SocketLoop
         private let writer: LogWriter
         private let whole: EventLoopPromise<[[UInt8]]>
@@ -65,7 +65,7 @@ struct LogWriterTests {
 
         private func lookAhead(at batch: UInt64) {
             guard number == batch else { return }
-            writer.noteTimeAhead()
+            writer.updateModificationTimeAhead()
             loop.execute { self.lookAhead(at: batch) }
         }
 
@@ -97,7 +97,7 @@ struct LogWriterTests {
         let loop = SocketLoop()
         let whole = loop.makePromise(of: [[UInt8]].self)
         let author = try await loop.submit {
-            Author(directory: directory, looksAhead: looksAhead, loop: loop, whole: whole)
+            BatchSource(directory: directory, looksAhead: looksAhead, loop: loop, whole: whole)
         }.get()
         try await loop.submit { author.writeNext() }.get()
         let segments = try await whole.futureResult.get()

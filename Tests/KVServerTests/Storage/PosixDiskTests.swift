@@ -38,7 +38,7 @@ struct PosixDiskTests {
             var disk = PosixDisk(directory: directory, isBulk: true)
             defer { disk.closeAll() }
             try disk.create("snapshot", byteCount: 64 << 20)
-            let watched = Watched(file: directory + "/snapshot", byteCount: 64 << 20)
+            let watched = FileSizeMonitor(file: directory + "/snapshot", byteCount: 64 << 20)
             let thread = Thread { watched.watch() }
             thread.start()
             watched.waitUntilSeen()
@@ -66,7 +66,7 @@ struct PosixDiskTests {
 ///
 /// `@unchecked Sendable`: the lock guards the mutable state, except `partSeen`, which only the
 /// polling thread writes and others read after it has finished.
-private final class Watched: @unchecked Sendable {
+private final class FileSizeMonitor: @unchecked Sendable {
     private let file: String
     private let byteCount: Int
     private let lock = NSCondition()

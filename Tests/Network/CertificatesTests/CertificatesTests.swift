@@ -116,16 +116,16 @@ struct CertificatesTests {
     func objections() throws {
         let facts = try certificate(hosts: ["a", "b"], from: 0, to: 86_400)
         func dates(_ now: Int64) -> String {
-            CertificateObjection.dates(of: facts, now: now)?.description ?? ""
+            CertificateRejection.dates(of: facts, now: now)?.description ?? ""
         }
         let title = "the certificate \"CN=node1\" (serial 81)"
         #expect(dates(86_401) == "\(title) expired on 1970-01-02 00:00 UTC; renew it")
         #expect(dates(-1).hasPrefix("\(title) is not valid before 1970-01-01 00:00 UTC"))
         #expect(
-            CertificateObjection.unknownIssuer(facts, file: "ca.pem").description
+            CertificateRejection.unknownIssuer(facts, file: "ca.pem").description
                 == "\(title) is self-signed and is not in ca.pem")
         #expect(
-            CertificateObjection.otherName(facts, host: "c").description
+            CertificateRejection.nameMismatch(facts, host: "c").description
                 == "\(title) is for a, b, not for c")
     }
 

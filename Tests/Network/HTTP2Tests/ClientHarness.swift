@@ -9,9 +9,9 @@ final class ClientHarness {
         case message(tag: UInt64, [UInt8])
         case finished(tag: UInt64, ClientCore.Outcome)
         case drained(tag: UInt64)
-        case settled
+        case settingsReceived
         case draining
-        case pingAnswered
+        case pingAcknowledged
         case failed(UInt32)
     }
 
@@ -47,9 +47,9 @@ final class ClientHarness {
             case .finished(let tag, let outcome):
                 events.append(.finished(tag: tag, outcome))
             case .drained(_, let tag): events.append(.drained(tag: tag))
-            case .settled: events.append(.settled)
+            case .settingsReceived: events.append(.settingsReceived)
             case .draining: events.append(.draining)
-            case .pingAnswered: events.append(.pingAnswered)
+            case .pingAcknowledged: events.append(.pingAcknowledged)
             case .failed(let error): events.append(.failed(error.code.rawValue))
             }
         }

@@ -23,7 +23,7 @@ struct ClientProtocolTests {
         #expect(frames.map(\.type) == [4, 8])
         #expect(frames[0].payload.suffix(6) == [0, 2, 0, 0, 0, 0])
         client.feed(TestFrame.settings([(3, 7)]))
-        #expect(client.events == [.settled])
+        #expect(client.events == [.settingsReceived])
         #expect(client.sent() == [.settingsAck])
         #expect(client.canOpenStream)
     }
@@ -39,7 +39,7 @@ struct ClientProtocolTests {
         client.feed(head, .data(1, grpcMessage([3])), trailersOK)
         #expect(
             client.takeEvents() == [
-                .message(tag: 7, [3]), .finished(tag: 7, .answered(.ok, trailers: [])),
+                .message(tag: 7, [3]), .finished(tag: 7, .responded(.ok, trailers: [])),
             ])
         #expect(client.openStreams == 0)
     }
@@ -59,8 +59,8 @@ struct ClientProtocolTests {
                 3, ResponseBlocks.trailersOnly(status, extra: detail), end: true))
         #expect(
             client.takeEvents() == [
-                .finished(tag: 1, .answered(status, trailers: fields)),
-                .finished(tag: 2, .answered(status, trailers: fields)),
+                .finished(tag: 1, .responded(status, trailers: fields)),
+                .finished(tag: 2, .responded(status, trailers: fields)),
             ])
     }
 
@@ -72,7 +72,7 @@ struct ClientProtocolTests {
             .data(1, grpcMessage([1])), trailersOK)
         #expect(
             client.takeEvents() == [
-                .message(tag: 1, [1]), .finished(tag: 1, .answered(.ok, trailers: [])),
+                .message(tag: 1, [1]), .finished(tag: 1, .responded(.ok, trailers: [])),
             ])
     }
 
@@ -84,11 +84,11 @@ struct ClientProtocolTests {
             [.headers(1, hpackBlock([(":status", "99x")]))],
             [.headers(1, hpackBlock([(":status", "103")]), end: true)],
         ]
-        for answer in answers {
+        for response in answers {
             let client = ClientHarness()
             client.unary(tag: 1)
-            client.feed(answer.flatMap(\.bytes))
-            #expect(reach(client.events) == .outcomeUnknown, "\(answer)")
+            client.feed(response.flatMap(\.bytes))
+            #expect(reach(client.events) == .outcomeUnknown, "\(response)")
             #expect(client.openStreams == 0)
             client.feed(TestFrame.ping())
             #expect(client.sent().last == .ping(ack: true))
@@ -126,7 +126,7 @@ struct ClientProtocolTests {
         #expect(error.reach == .neverSent)
         _ = client.takeEvents()
         client.feed(head, .data(1, grpcMessage([9])), trailersOK)
-        #expect(client.events.last == .finished(tag: 1, .answered(.ok, trailers: [])))
+        #expect(client.events.last == .finished(tag: 1, .responded(.ok, trailers: [])))
         // A second GOAWAY may lower the last stream ID (RFC 9113 section 6.8).
         client.feed(TestFrame.goAway(1))
         #expect(reach(client.events) == .neverSent)
@@ -154,7 +154,7 @@ struct ClientProtocolTests {
         let stream = client.open(tag: 1)
         _ = client.sent()
         client.feed(head, trailersOK)
-        #expect(client.events == [.finished(tag: 1, .answered(.ok, trailers: []))])
+        #expect(client.events == [.finished(tag: 1, .responded(.ok, trailers: []))])
         #expect(client.sent() == [.reset(1, 0)])
         let isSent = client.core.engine.sendMessage(stream, head: []) { $0.writeBytes([1]) }
         #expect(!isSent)

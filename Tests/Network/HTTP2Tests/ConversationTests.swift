@@ -56,7 +56,7 @@ struct ConversationTests {
         }
     }
 
-    private let outcome = ClientCore.Outcome.answered(
+    private let outcome = ClientCore.Outcome.responded(
         GRPCStatus(.keyNotFound), trailers: [ResponseField(name: "martlet-detail", value: "x")])
 
     private func finish(_ server: ServerHarness, _ stream: UInt32) {
@@ -106,7 +106,7 @@ struct ConversationTests {
             case .message(let tag, let body): messages[tag, default: []].append(body)
             case .finished(let tag, let outcome): seen[tag] = outcome
             case .failed, .draining: Issue.record("\(event)")
-            case .drained, .settled, .pingAnswered: break
+            case .drained, .settingsReceived, .pingAcknowledged: break
             }
         }
         #expect(messages == expected)
@@ -145,14 +145,14 @@ struct ConversationTests {
             var refused = 0
             for event in conversation.client.events {
                 switch event {
-                case .finished(_, .answered(let status, _)):
+                case .finished(_, .responded(let status, _)):
                     #expect(status == GRPCStatus(.keyNotFound))
                     answered += 1
                 case .finished(_, .failed(let error)):
                     #expect(error.reach == .neverSent)
                     refused += 1
                 case .failed: Issue.record("\(event)")
-                case .message, .drained, .settled, .draining, .pingAnswered: break
+                case .message, .drained, .settingsReceived, .draining, .pingAcknowledged: break
                 }
             }
             #expect(answered + refused == Int(started))
@@ -251,7 +251,7 @@ struct FuzzTests {
                 #expect(server.assemblyBytes <= 10_000)
                 #expect(server.heldBytes <= 16_393 + 200)
             }
-            #expect(orderBreach(server.events) == nil)
+            #expect(orderViolation(server.events) == nil)
             if case .failed? = server.events.last { failed += 1 }
             if server.core.engine.failure == nil { checkCounts(server) }
         }
@@ -259,7 +259,7 @@ struct FuzzTests {
     }
 
     /// Returns the first event that violates the order guaranteed by `GRPCService`.
-    private func orderBreach(_ events: [ServerHarness.Event]) -> ServerHarness.Event? {
+    private func orderViolation(_ events: [ServerHarness.Event]) -> ServerHarness.Event? {
         var open: Set<UInt32> = []
         var ended: Set<UInt32> = []
         for (index, event) in events.enumerated() {
@@ -283,14 +283,14 @@ struct FuzzTests {
     @Test("the event order check detects each kind of violation") func orderCheck() {
         let start = ServerHarness.Event.request(1, path: "/", isEnd: false)
         let last = ServerHarness.Event.message(1, tag: 1_001, [], isLast: true)
-        #expect(orderBreach([start, last, .cancelled(1, tag: 0), .failed(1)]) == nil)
+        #expect(orderViolation([start, last, .cancelled(1, tag: 0), .failed(1)]) == nil)
         let disorders: [[ServerHarness.Event]] = [
             [start, start], [last], [start, last, last], [start, last, .ended(1, tag: 1_001)],
             [start, .message(1, tag: 7, [], isLast: false)], [.cancelled(1, tag: 0)],
             [start, .cancelled(1, tag: 0), last], [.drained(1, tag: 0)], [.failed(1), start],
             [.ended(1, tag: 0)],
         ]
-        for events in disorders { #expect(orderBreach(events) != nil, "\(events)") }
+        for events in disorders { #expect(orderViolation(events) != nil, "\(events)") }
     }
 
     /// Checks that the engine's byte totals equal the sums over its streams.
@@ -318,7 +318,7 @@ struct FuzzTests {
                 server.feed(frame)
                 _ = server.sent()
             }
-            #expect(orderBreach(server.events) == nil)
+            #expect(orderViolation(server.events) == nil)
         }
     }
 
@@ -358,7 +358,7 @@ struct FuzzTests {
                 case .message(let tag, _): #expect(!finished.contains(tag))
                 case .finished(let tag, _): #expect(finished.insert(tag).inserted)
                 case .failed: #expect(event == client.events.last)
-                case .drained, .settled, .draining, .pingAnswered: break
+                case .drained, .settingsReceived, .draining, .pingAcknowledged: break
                 }
             }
         }

@@ -163,7 +163,7 @@ struct HeaderTests {
             ([("grpc-timeout", "soon")], 200, .internal),
         ]
         for (changes, httpStatus, code) in cases {
-            guard case .refused(let seenHTTP, let status, let extra) = verdict(changes) else {
+            guard case .rejected(let seenHTTP, let status, let extra) = verdict(changes) else {
                 Issue.record("\(changes) was not rejected")
                 continue
             }

@@ -149,9 +149,9 @@ struct LoopbackTests {
                     group.addTask {
                         let size = index % 50 == 0 ? 1_500_000 : index
                         let message = [UInt8](repeating: UInt8(index % 251), count: size)
-                        let answer = try await connection.unary(
+                        let response = try await connection.unary(
                             GRPCRequest(path: "/echo"), message)
-                        #expect(answer == message)
+                        #expect(response == message)
                     }
                 }
                 try await group.waitForAll()
@@ -214,8 +214,8 @@ struct LoopbackTests {
             }
             #expect(error?.status.code == .deadlineExceeded)
             #expect(error?.reach == .outcomeUnknown)
-            let answer = try await connection.unary(GRPCRequest(path: "/echo"), [2])
-            #expect(answer == [2])
+            let response = try await connection.unary(GRPCRequest(path: "/echo"), [2])
+            #expect(response == [2])
         }
     }
 
@@ -245,8 +245,8 @@ struct LoopbackTests {
             let stream = connection.openStream(GRPCRequest(path: "/stream"))
             for index in 0..<50 {
                 try await stream.send([UInt8](repeating: UInt8(index), count: index * 100))
-                let answer = try await stream.receive()
-                #expect(answer?.count == index * 100)
+                let response = try await stream.receive()
+                #expect(response?.count == index * 100)
             }
             stream.finishSending()
             #expect(try await stream.receive() == nil)
@@ -300,8 +300,8 @@ struct LoopbackTests {
                 while try await stream.receive() != nil {}
             }
             #expect(error?.status.code == .canceled)
-            let answer = try await connection.unary(GRPCRequest(path: "/echo"), [2])
-            #expect(answer == [2])
+            let response = try await connection.unary(GRPCRequest(path: "/echo"), [2])
+            #expect(response == [2])
         }
     }
 
@@ -326,11 +326,11 @@ struct LoopbackTests {
         try await withConnection(serverLimits: limits) { connection in
             _ = try await connection.unary(GRPCRequest(path: "/echo"), [0])
             let silent = connection.openStream(GRPCRequest(path: "/silent"))
-            async let answer = connection.unary(GRPCRequest(path: "/echo"), [5])
+            async let response = connection.unary(GRPCRequest(path: "/echo"), [5])
             // Wait until both calls have started.
             try await Task.sleep(for: .milliseconds(30))
             silent.cancel()
-            let message = try await answer
+            let message = try await response
             #expect(message == [5])
         }
     }
@@ -346,9 +346,9 @@ struct LoopbackTests {
             try await withThrowingTaskGroup { group in
                 for index in 0..<100 {
                     group.addTask {
-                        let answer = try await connection.unary(
+                        let response = try await connection.unary(
                             GRPCRequest(path: "/echo"), [UInt8(index)])
-                        #expect(answer == [UInt8(index)])
+                        #expect(response == [UInt8(index)])
                     }
                 }
                 try await group.waitForAll()
@@ -444,8 +444,8 @@ struct LoopbackTests {
         try await withConnection(configuration: patient) { connection in
             // This is long enough for an unresponsive server to time out.
             try await Task.sleep(for: .milliseconds(500))
-            let answer = try await connection.unary(GRPCRequest(path: "/echo"), [2])
-            #expect(answer == [2])
+            let response = try await connection.unary(GRPCRequest(path: "/echo"), [2])
+            #expect(response == [2])
         }
     }
 

@@ -43,7 +43,7 @@ struct ServerProtocolTests {
 
     // MARK: Connection errors
 
-    struct Breach: CustomStringConvertible {
+    struct Violation: CustomStringConvertible {
         var description: String
         var code: UInt32
         var frames: [TestFrame]
@@ -59,7 +59,7 @@ struct ServerProtocolTests {
         + Array(repeating: UInt8(ascii: "v"), count: 3_900)
         + Array(repeating: 0xbe, count: 300)
 
-    static let connectionBreaches: [Breach] = [
+    static let connectionViolations: [Violation] = [
         .init(description: "DATA on stream 0", code: 1, frames: [.data(0, [1])]),
         .init(description: "DATA on an idle stream", code: 1, frames: [.data(1, [1])]),
         .init(description: "DATA on a server's stream", code: 1, frames: [.data(2, [1])]),
@@ -150,8 +150,8 @@ struct ServerProtocolTests {
 
     @Test(
         "a connection-level protocol violation ends the connection with GOAWAY",
-        arguments: connectionBreaches)
-    func connectionBreach(_ breach: Breach) {
+        arguments: connectionViolations)
+    func connectionBreach(_ breach: Violation) {
         let server = ServerHarness()
         server.feed(breach.frames.flatMap(\.bytes))
         #expect(server.events.last == .failed(breach.code))
@@ -184,7 +184,7 @@ struct ServerProtocolTests {
 
     // MARK: Stream errors
 
-    static let streamBreaches: [Breach] = [
+    static let streamViolations: [Violation] = [
         .init(
             description: "DATA after END_STREAM", code: 5, frames: [openAndEnd, .data(1, [1])]),
         .init(
@@ -226,8 +226,8 @@ struct ServerProtocolTests {
 
     @Test(
         "a stream-level protocol violation resets the stream but not the connection",
-        arguments: streamBreaches)
-    func streamBreach(_ breach: Breach) {
+        arguments: streamViolations)
+    func streamBreach(_ breach: Violation) {
         let server = ServerHarness()
         server.feed(breach.frames.flatMap(\.bytes))
         #expect(server.takeEvents().last == .cancelled(1, tag: 1_001))

@@ -36,7 +36,7 @@ struct IdlePollingTests {
     func work() {
         var polling = busy()
         for _ in 0..<1_000 {
-            polling.gaveWay(for: .microseconds(900))
+            polling.yielded(for: .microseconds(900))
             polling.waited(.milliseconds(9))
             #expect(polling.time == Self.limit)
         }
@@ -45,7 +45,7 @@ struct IdlePollingTests {
     @Test("polling pauses for 64 waits when other threads are CPU-bound")
     func crowd() {
         var polling = busy()
-        polling.gaveWay(for: .milliseconds(2))
+        polling.yielded(for: .milliseconds(2))
         for _ in 0..<64 {
             #expect(polling.time == .zero)
             polling.waited(.microseconds(50))
@@ -61,7 +61,7 @@ struct IdlePollingTests {
     }
 
     /// Returns a loop that has been busy, so that it polls before it sleeps.
-    private func busyLoop(looks limit: TimeAmount) async throws -> SocketLoop {
+    private func busyLoop(polling limit: TimeAmount) async throws -> SocketLoop {
         let loop = SocketLoop(idlePolling: limit)
         for _ in 0..<100 {
             try await loop.scheduleTask(in: .microseconds(1)) {}.futureResult.get()
@@ -72,7 +72,7 @@ struct IdlePollingTests {
     @Test("timers and tasks from other threads run on time while the loop polls")
     func looking() async throws {
         // The limit far exceeds the test's duration, so work that polling missed would be late.
-        let loop = try await busyLoop(looks: .seconds(60))
+        let loop = try await busyLoop(polling: .seconds(60))
         let before = NIODeadline.now()
         try await loop.submit {}.get()
         let start = NIODeadline.now()
@@ -84,7 +84,7 @@ struct IdlePollingTests {
 
     @Test("an idle loop uses almost no CPU time")
     func restingLoop() async throws {
-        let loop = try await busyLoop(looks: .milliseconds(20))
+        let loop = try await busyLoop(polling: .milliseconds(20))
         @Sendable func processorTime() -> Int {
             var time = timespec()
             clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)

@@ -75,7 +75,7 @@ struct SocketChannelTests {
         #expect(recorder.bytes == [1] + bytes)
 
         // The read that was already requested is still delivered.
-        try await recorder.with { _ in recorder.isHungry = false }
+        try await recorder.with { _ in recorder.keepsReading = false }
         connection.peer.send([2])
         try await recorder.wait { $0.bytes.last == 2 }
         connection.peer.send([3])
@@ -85,7 +85,7 @@ struct SocketChannelTests {
         try await recorder.with { $0.pipeline.syncOperations.read() }
         try await recorder.wait { $0.bytes.last == 3 }
         #expect(try await connection.loop.submit { passed.byteCount }.get() == 1)
-        #expect(recorder.heard == [.active])
+        #expect(recorder.events == [.active])
         try await connection.end()
     }
 
@@ -100,7 +100,7 @@ struct SocketChannelTests {
                 written.withLock { $0.append(half) }
             }
         }
-        try await connection.recorder.wait { $0.heard == [.active, .writability(false)] }
+        try await connection.recorder.wait { $0.events == [.active, .writability(false)] }
         let unsent = try await connection.recorder.with {
             try $0.syncOptions!.getOption(.bufferedWritableBytes)
         }
@@ -108,7 +108,7 @@ struct SocketChannelTests {
         let received = await Task.detached { connection.peer.receive(16 << 20) }.value
         #expect(received == bytes)
         try await connection.recorder.wait {
-            $0.heard == [.active, .writability(false), .writability(true)]
+            $0.events == [.active, .writability(false), .writability(true)]
         }
         #expect(written.withLock { $0 } == [0, 1])
         try await connection.end()
@@ -141,7 +141,7 @@ struct SocketChannelTests {
         let late = try await Self.write([1], on: connection)
         await #expect(throws: ChannelError.outputClosed) { try await late.get() }
         #expect(
-            try await connection.loop.submit { connection.recorder.heard.last }.get()
+            try await connection.loop.submit { connection.recorder.events.last }.get()
                 == .writability(false))
         let received = await Task.detached { connection.peer.receive() }.value
         #expect(received == bytes)
@@ -149,7 +149,7 @@ struct SocketChannelTests {
         connection.peer.send([1, 2, 3])
         try await connection.recorder.wait { $0.bytes == [1, 2, 3] }
         #expect(
-            try await connection.loop.submit { connection.recorder.heard.last }.get()
+            try await connection.loop.submit { connection.recorder.events.last }.get()
                 == .outputClosed)
         try await connection.end()
     }
@@ -159,9 +159,9 @@ struct SocketChannelTests {
         let connection = try await Connection()
         connection.peer.send([1, 2, 3])
         connection.peer.close()
-        try await connection.recorder.wait { $0.heard.last == .inactive }
+        try await connection.recorder.wait { $0.events.last == .inactive }
         #expect(connection.recorder.bytes == [1, 2, 3])
-        #expect(connection.recorder.heard == [.active, .inactive])
+        #expect(connection.recorder.events == [.active, .inactive])
         try await connection.loop.shutdownGracefully()
     }
 
@@ -174,9 +174,9 @@ struct SocketChannelTests {
             try $0.syncOptions!.setOption(.autoRead, value: isReading)
         }
         connection.peer.reset()
-        try await connection.recorder.wait { $0.heard.last == .inactive }
+        try await connection.recorder.wait { $0.events.last == .inactive }
         #expect(
-            connection.recorder.heard
+            connection.recorder.events
                 == (isReading ? [.active, .error(ECONNRESET), .inactive] : [.active, .inactive]))
         try await connection.loop.shutdownGracefully()
     }
@@ -191,7 +191,7 @@ struct SocketChannelTests {
             usleep(20_000)
             _ = channel.writeAndFlush(ByteBuffer(bytes: [1]))
         }
-        try await connection.recorder.wait { $0.heard.last == .inactive }
+        try await connection.recorder.wait { $0.events.last == .inactive }
         #expect(connection.recorder.bytes == [7, 8, 9])
         try await connection.loop.shutdownGracefully()
     }
@@ -278,7 +278,7 @@ struct SocketChannelTests {
         let connection = try await Connection { [Closer()] }
         connection.peer.send([1, 2, 3])
         #expect(await Task.detached { connection.peer.receive() }.value == [9])
-        try await connection.recorder.wait { $0.heard == [.active, .inactive] }
+        try await connection.recorder.wait { $0.events == [.active, .inactive] }
         #expect(connection.recorder.bytes == [1, 2, 3])
         try await connection.end()
     }
@@ -298,8 +298,8 @@ struct SocketChannelTests {
         _ = try await Self.write(bytes, on: connection)
         let ended = try await connection.recorder.with { $0.close(mode: .output) }
         _ = await Task.detached { connection.peer.receive() }.value
-        try await connection.recorder.wait { $0.heard.last == .inactive }
-        #expect(!connection.recorder.heard.contains(.outputClosed))
+        try await connection.recorder.wait { $0.events.last == .inactive }
+        #expect(!connection.recorder.events.contains(.outputClosed))
         await #expect(throws: (any Error).self) { try await ended.get() }
         try await connection.end()
     }

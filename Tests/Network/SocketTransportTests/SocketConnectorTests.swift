@@ -16,7 +16,7 @@ struct SocketConnectorTests {
         let recorder = Recorder(loop: loop)
         _ = try await loop.flatSubmit { [loop] in
             SocketConnector.connect(
-                host: host, port: port, timeout: timeout, patience: .seconds(5), loop: loop
+                host: host, port: port, timeout: timeout, ackTimeout: .seconds(5), loop: loop
             ) { try $0.pipeline.syncOperations.addHandler(recorder) }
         }.get()
         return recorder
@@ -142,7 +142,7 @@ struct SocketConnectorTests {
         let start = ContinuousClock.now
         let channel = try await loop.flatSubmit { [loop] in
             let connector = SocketConnector(
-                timeout: .seconds(5), patience: .seconds(5), loop: loop, addHandlers: { _ in })
+                timeout: .seconds(5), ackTimeout: .seconds(5), loop: loop, addHandlers: { _ in })
             connector.attempt(addresses[...])
             return connector.promise.futureResult
         }.get()
@@ -162,7 +162,7 @@ struct SocketConnectorTests {
         let error = await #expect(throws: ConnectError.self) {
             _ = try await loop.flatSubmit { [loop] in
                 let connector = SocketConnector(
-                    timeout: .milliseconds(600), patience: .seconds(5), loop: loop,
+                    timeout: .milliseconds(600), ackTimeout: .seconds(5), loop: loop,
                     addHandlers: { _ in })
                 connector.attempt(addresses[...])
                 return connector.promise.futureResult
@@ -181,7 +181,7 @@ struct SocketConnectorTests {
         let error = await #expect(throws: ConnectError.self) {
             _ = try await loop.flatSubmit { [loop] in
                 SocketConnector.connect(
-                    host: "127.0.0.1", port: port, timeout: .seconds(2), patience: .seconds(5),
+                    host: "127.0.0.1", port: port, timeout: .seconds(2), ackTimeout: .seconds(5),
                     loop: loop
                 ) { _ in throw Refused() }
             }.get()

@@ -101,7 +101,7 @@ struct SocketLoopTests {
         let connection = try await Connection()
         try await connection.loop.shutdownGracefully()
         #expect(connection.peer.receive() == [])
-        #expect(connection.recorder.heard == [.active, .inactive])
+        #expect(connection.recorder.events == [.active, .inactive])
         connection.loop.execute { Issue.record("a task ran after shutdown") }
         connection.peer.close()
     }

@@ -9,7 +9,7 @@ import Testing
 final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
 
-    enum Heard: Equatable {
+    enum Event: Equatable {
         case active
         case inactive
         case writability(Bool)
@@ -18,52 +18,52 @@ final class Recorder: ChannelInboundHandler, DirectHandler, @unchecked Sendable 
     }
 
     private let loop: SocketLoop
-    private(set) var heard: [Heard] = []
+    private(set) var events: [Event] = []
     private(set) var bytes: [UInt8] = []
     private(set) var channel: (any Channel)!
     /// Whether to keep reading when this is the channel's `DirectHandler`.
-    var isHungry = true
+    var keepsReading = true
     private var waiting: [(condition: (Recorder) -> Bool, promise: EventLoopPromise<Void>)] = []
 
     init(loop: SocketLoop) { self.loop = loop }
 
     func handlerAdded(context: ChannelHandlerContext) { channel = context.channel }
 
-    func channelActive(context: ChannelHandlerContext) { note(.active) }
+    func channelActive(context: ChannelHandlerContext) { record(.active) }
 
-    func channelInactive(context: ChannelHandlerContext) { note(.inactive) }
+    func channelInactive(context: ChannelHandlerContext) { record(.inactive) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         received(unwrapInboundIn(data))
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        note(.writability(context.channel.isWritable))
+        record(.writability(context.channel.isWritable))
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case ChannelEvent.outputClosed = event { note(.outputClosed) }
+        if case ChannelEvent.outputClosed = event { record(.outputClosed) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        note(.error((error as? IOError)?.errnoCode ?? -1))
+        record(.error((error as? IOError)?.errnoCode ?? -1))
     }
 
     func received(_ more: ByteBuffer) {
         bytes += more.readableBytesView
-        look()
+        checkWaiters()
     }
 
     func readEnded() {}
 
-    func asksForBytes() -> Bool { isHungry }
+    func shouldRead() -> Bool { keepsReading }
 
-    private func note(_ event: Heard) {
-        heard.append(event)
-        look()
+    private func record(_ event: Event) {
+        events.append(event)
+        checkWaiters()
     }
 
-    private func look() {
+    private func checkWaiters() {
         waiting.removeAll { wait in
             guard wait.condition(self) else { return false }
             wait.promise.succeed()
@@ -169,7 +169,7 @@ struct Connection {
         let listener = listener
         let port = try await loop.submit { listener.localAddress!.port! }.get()
         peer = try PlainSocket(port: port)
-        try await recorder.wait { $0.heard == [.active] }
+        try await recorder.wait { $0.events == [.active] }
     }
 
     /// Creates several connections on one loop.

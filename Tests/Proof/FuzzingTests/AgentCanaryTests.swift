@@ -42,7 +42,7 @@ struct AgentCanaryTests {
 
     @Test func queries() throws {
         let query = DNSQuestionTarget().seeds()[0]
-        let question = try DNSQuestion(query)
+        let question = try DNSRequest(query)
         let long = query + [UInt8](repeating: 0, count: 512)
         #expect(
             breaks("the response fits") { try DNSQuestionTarget.check(long, to: query, question) })

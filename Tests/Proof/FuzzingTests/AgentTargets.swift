@@ -4,7 +4,7 @@ import GoTemplate
 import KVDiscovery
 
 /// Checks that an error names a line of the input.
-func checkLine(_ line: Int?, in input: [UInt8]) throws(PropertyBreach) {
+func checkLine(_ line: Int?, in input: [UInt8]) throws(PropertyViolation) {
     let lineCount = String(decoding: input, as: UTF8.self).unicodeScalars.count {
         Character($0).isNewline
     }
@@ -60,12 +60,12 @@ struct DefinitionTarget: FuzzTarget {
         return input.prefix(position) + insertion + input.dropFirst(position + mutator.below(3))
     }
 
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let path = "/nonexistent/a.\(name)"
         let faults =
-            ServiceFile(input, name: path, node: "n").content.faults
-            + TemplateFile(input, path: path).content.faults
+            ServiceFile(input, name: path, node: "n").content.errors
+            + TemplateFile(input, path: path).content.errors
         for fault in faults {
             try checkLine(fault.line, in: input)
             trace.note(String(fault.cause.filter(\.isLetter).suffix(8)))
@@ -78,13 +78,13 @@ struct DefinitionTarget: FuzzTarget {
         if input.first != 0xef, input.first(where: { $0 > 0x20 }) != UInt8(ascii: "{") {
             let commented = try? FileNode.read(Array("# note\n".utf8) + input, name: path)
             try Self.compare(
-                outline, commented.map { node throws(PropertyBreach) in try Self.outline(node) })
+                outline, commented.map { node throws(PropertyViolation) in try Self.outline(node) })
         }
         return Behaviour(isAccepted: true, trace)
     }
 
     /// The names and values of a tree, without line numbers.
-    static func outline(_ node: FileNode, depth: Int = 0) throws(PropertyBreach) -> [String] {
+    static func outline(_ node: FileNode, depth: Int = 0) throws(PropertyViolation) -> [String] {
         try require(depth <= maxDepth, "nesting is bounded")
         var parts: [String] = []
         switch node.value {
@@ -100,7 +100,7 @@ struct DefinitionTarget: FuzzTarget {
         return ["("] + parts + [")"]
     }
 
-    static func compare(_ plain: [String], _ commented: [String]?) throws(PropertyBreach) {
+    static func compare(_ plain: [String], _ commented: [String]?) throws(PropertyViolation) {
         try require(plain == commented, "a comment changes nothing")
     }
 }
@@ -125,7 +125,7 @@ struct TemplateTarget: FuzzTarget {
         ].map { Array($0.utf8) }
     }
 
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         var limits = RenderLimits()
         (limits.steps, limits.outputBytes, limits.textBytes) = (2_000, Self.maxOutputBytes, 10_000)
@@ -142,7 +142,7 @@ struct TemplateTarget: FuzzTarget {
         return Behaviour(isAccepted: true, trace)
     }
 
-    static func check(outputBytes: Int) throws(PropertyBreach) {
+    static func check(outputBytes: Int) throws(PropertyViolation) {
         try require(outputBytes <= maxOutputBytes, "output is bounded", "\(outputBytes) bytes")
     }
 }
@@ -180,21 +180,21 @@ struct DNSQuestionTarget: FuzzTarget {
         }
     }
 
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
-        guard let question = try? DNSQuestion(input) else { return Behaviour(isAccepted: false) }
-        let response = DNSZone().answer(question, Self.directory)
-            .message(to: question, maxBytes: question.answerBytes)
+        guard let question = try? DNSRequest(input) else { return Behaviour(isAccepted: false) }
+        let response = DNSZone().resolve(question, Self.directory)
+            .message(to: question, maxBytes: question.maxResponseBytes)
         try Self.check(response, to: input, question)
-        trace.note("\(question.kind.map { "\($0)" } ?? "other") \(question.hasOptions)")
+        trace.note("\(question.kind.map { "\($0)" } ?? "other") \(question.hasEDNS)")
         trace.note("code \(response[3] & 15) with \(question.labels.count) labels")
         return Behaviour(isAccepted: true, trace)
     }
 
     static func check(
-        _ response: [UInt8], to query: [UInt8], _ question: DNSQuestion
-    ) throws(PropertyBreach) {
-        try require(response.count <= question.answerBytes, "the response fits")
+        _ response: [UInt8], to query: [UInt8], _ question: DNSRequest
+    ) throws(PropertyViolation) {
+        try require(response.count <= question.maxResponseBytes, "the response fits")
         try require(
             response.starts(with: query.prefix(2))
                 && response.dropFirst(headerBytes).starts(with: question.name),

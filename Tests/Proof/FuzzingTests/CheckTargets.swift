@@ -58,7 +58,7 @@ struct CheckTarget: FuzzTarget {
         return Array(parts.joined(separator: [quote]))
     }
 
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let (checks, errors) = source == .file ? Self.file(input) : try Self.request(input)
         for error in errors { trace.note(String(error.filter(\.isLetter).suffix(8))) }
@@ -73,14 +73,14 @@ struct CheckTarget: FuzzTarget {
         let content = ServiceFile(input, name: "a.json", node: "n").unresolvedContent
         return (
             content.items.flatMap(\.checks) + content.fragments.map(\.check),
-            content.faults.map(\.cause)
+            content.errors.map(\.cause)
         )
     }
 
     /// Sends the body to both registration routes, and restarts from what they save.
     private static func request(
         _ input: [UInt8]
-    ) throws(PropertyBreach) -> ([CheckDefinition], [String]) {
+    ) throws(PropertyViolation) -> ([CheckDefinition], [String]) {
         var registrations = Registrations()
         var checks: [Registrations.Check] = []
         var errors: [String] = []
@@ -98,7 +98,7 @@ struct CheckTarget: FuzzTarget {
         return (checks.map(\.definition), errors)
     }
 
-    static func checkRestart(_ registrations: Registrations) throws(PropertyBreach) {
+    static func checkRestart(_ registrations: Registrations) throws(PropertyViolation) {
         var restored = Registrations()
         for record in registrations.records {
             try require(
@@ -109,11 +109,11 @@ struct CheckTarget: FuzzTarget {
                 == registrations.merged(with: [], nodeChecks: []), "a restart changes nothing")
     }
 
-    static func check(_ probe: CheckDefinition.Probe) throws(PropertyBreach) {
+    static func check(_ probe: CheckDefinition.Probe) throws(PropertyViolation) {
         switch probe {
         case .http(let definition, _):
             guard var request = try? ProbeRequest(definition) else {
-                throw PropertyBreach("an accepted request can be sent")
+                throw PropertyViolation("an accepted request can be sent")
             }
             try check(request)
             // The body stands in for a server's Location header.
@@ -127,7 +127,7 @@ struct CheckTarget: FuzzTarget {
         }
     }
 
-    private static func check(_ request: ProbeRequest) throws(PropertyBreach) {
+    private static func check(_ request: ProbeRequest) throws(PropertyViolation) {
         try check(host: request.url.host, port: request.url.port)
         let head = request.head
         try check(
@@ -135,7 +135,7 @@ struct CheckTarget: FuzzTarget {
             values: head.headers.map(\.value))
     }
 
-    static func check(words: [String], values: [String]) throws(PropertyBreach) {
+    static func check(words: [String], values: [String]) throws(PropertyViolation) {
         let isVisible = { (byte: UInt8) in byte > 0x20 && byte < 0x7f }
         let isBreak = { (byte: UInt8) in byte == 0 || byte == 0x0a || byte == 0x0d }
         try require(
@@ -144,7 +144,7 @@ struct CheckTarget: FuzzTarget {
             "a definition adds no lines or words to a request")
     }
 
-    private static func check(host: String, port: Int) throws(PropertyBreach) {
+    private static func check(host: String, port: Int) throws(PropertyViolation) {
         try require(
             !host.isEmpty && !host.utf8.contains(0) && (0...65_535).contains(port),
             "the address is valid")

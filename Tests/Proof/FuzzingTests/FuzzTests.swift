@@ -4,11 +4,12 @@ import Testing
 
 /// Returns the corpus of a target, sorted by file name.
 func corpus(_ target: String) throws -> [(name: String, input: [UInt8])] {
-    let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         .appending(path: "Corpus/\(target)")
-    guard FileManager.default.fileExists(atPath: folder.path) else { return [] }
-    return try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted().map { name in
-        (name, [UInt8](try Data(contentsOf: folder.appending(path: name))))
+    guard FileManager.default.fileExists(atPath: directory.path) else { return [] }
+    return try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted().map {
+        name in
+        (name, [UInt8](try Data(contentsOf: directory.appending(path: name))))
     }
 }
 
@@ -90,7 +91,7 @@ struct FuzzTests {
             let name = "broken"
             let summary = "fails at every input that begins with an odd byte"
             func seeds() -> [[UInt8]] { [[2, 4], [6]] }
-            func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+            func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
                 try require((input.first ?? 0) % 2 == 0, "inputs begin with an even byte")
                 return Behaviour(isAccepted: true)
             }
@@ -102,7 +103,7 @@ struct FuzzTests {
             Issue.record("the fuzzer found no violation")
         } catch {
             #expect(error.number == last?.number && error.input == last?.input)
-            #expect(error.breach == PropertyBreach("inputs begin with an even byte"))
+            #expect(error.breach == PropertyViolation("inputs begin with an even byte"))
         }
     }
 }

@@ -33,7 +33,7 @@ struct PeerFramingTarget: FuzzTarget {
             PeerWelcome.welcome(
                 version: PeerHello.version, incarnation: 5, profile: ReplicaSettings().profile,
                 record: Self.record),
-            .refused(reason: "no"),
+            .rejected(reason: "no"),
         ]
         return [
             Self.framed([hello, [1, 2, 3], []]),
@@ -56,7 +56,7 @@ struct PeerFramingTarget: FuzzTarget {
 
     static func cut(_ input: [UInt8], piece: Int) -> Reading {
         var reading = Reading()
-        var cutter = PeerFrameCutter()
+        var cutter = PeerFrameDecoder()
         var rest = input[...]
         while !rest.isEmpty {
             var received = ByteBuffer(bytes: rest.prefix(piece))
@@ -74,7 +74,7 @@ struct PeerFramingTarget: FuzzTarget {
         return reading
     }
 
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let whole = Self.cut(input, piece: input.count + 1)
         try Self.compare(whole, Self.cut(input, piece: 1 + Int(stableHash(input) % 30)))
@@ -93,13 +93,13 @@ struct PeerFramingTarget: FuzzTarget {
         return Behaviour(isAccepted: !whole.isMalformed && !whole.payloads.isEmpty, trace)
     }
 
-    static func compare(_ whole: Reading, _ pieces: Reading) throws(PropertyBreach) {
+    static func compare(_ whole: Reading, _ pieces: Reading) throws(PropertyViolation) {
         try require(whole == pieces, "chunking does not affect the result")
     }
 
     static func checkReadsBack<Value: Equatable>(
         _ value: Value, _ again: Value?
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         try require(again == value, "an encoded value decodes to the same value", "\(value)")
     }
 }
@@ -125,7 +125,7 @@ struct TxnTextTarget: FuzzTarget {
         ].map { Array($0.utf8) }
     }
 
-    func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         var text = TxnText()
         var lineCount = 0
@@ -149,7 +149,7 @@ struct TxnTextTarget: FuzzTarget {
         return Behaviour(isAccepted: lineCount > 0, trace)
     }
 
-    static func check(lines: Int, elements: Int) throws(PropertyBreach) {
+    static func check(lines: Int, elements: Int) throws(PropertyViolation) {
         try require(lines == elements, "each line is one element", "\(elements) for \(lines)")
     }
 }

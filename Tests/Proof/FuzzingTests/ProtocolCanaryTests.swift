@@ -13,7 +13,7 @@ func breaks(_ property: String, _ body: () throws -> Void) -> Bool {
     do {
         try body()
         return false
-    } catch let breach as PropertyBreach {
+    } catch let breach as PropertyViolation {
         return breach.property == property
     } catch {
         return false
@@ -21,7 +21,7 @@ func breaks(_ property: String, _ body: () throws -> Void) -> Bool {
 }
 
 /// A put request whose encoder is deliberately wrong.
-private struct LyingPut: HotRequest {
+private struct FaultyPut: HotRequest {
     var put: PutRequest
     var lie = Lie.none
 
@@ -51,7 +51,7 @@ struct DecoderCanaryTests {
     private let put = RequestSeeds.encoded(RequestSeeds.put("key", "value"))
 
     private func agree(
-        _ bytes: [UInt8], _ decode: (ArraySlice<UInt8>) throws(WireError) -> LyingPut
+        _ bytes: [UInt8], _ decode: (ArraySlice<UInt8>) throws(WireError) -> FaultyPut
     ) throws {
         _ = try Pair.agree(
             bytes, oneofs: .none, canonical: { (_: inout Etcdserverpb_PutRequest) in },
@@ -65,14 +65,14 @@ struct DecoderCanaryTests {
             })
         #expect(
             breaks("both decoders accept the same input") {
-                try agree([0x0a, 9]) { _ throws(WireError) in LyingPut(PutRequest(), .none) }
+                try agree([0x0a, 9]) { _ throws(WireError) in FaultyPut(PutRequest(), .none) }
             })
     }
 
     @Test("a wrongly encoded request is detected") func encoding() {
-        func lying(_ lie: LyingPut.Lie) throws {
+        func lying(_ lie: FaultyPut.Lie) throws {
             try agree(put) { bytes throws(WireError) in
-                LyingPut(try PutRequest(decoding: bytes), lie)
+                FaultyPut(try PutRequest(decoding: bytes), lie)
             }
         }
         #expect(breaks("encodedSize equals the encoded length") { try lying(.size) })
@@ -87,7 +87,7 @@ struct DecoderCanaryTests {
                 // Swap only in the first decoding, so that the round-trip check still passes.
                 if first { (put.key, put.value) = (put.value, put.key) }
                 first = false
-                return LyingPut(put, .none)
+                return FaultyPut(put, .none)
             }
         }
         #expect(swapped)
@@ -96,13 +96,13 @@ struct DecoderCanaryTests {
     @Test("overridden oneof fields are ignored, also in nested messages") func oneofs() throws {
         let range = ProtobufTree.serialize([.init(number: 1, wireType: 2, value: .bytes([10, 0]))])
         let empty = ProtobufTree.serialize([.init(number: 2, wireType: 2, value: .bytes([]))])
-        #expect(Pair.lastStanding(range + empty, .operation) == empty)
-        #expect(Pair.lastStanding(range + empty, .none) == range + empty)
+        #expect(Pair.withoutOverriddenFields(range + empty, .operation) == empty)
+        #expect(Pair.withoutOverriddenFields(range + empty, .none) == range + empty)
         let inside = ProtobufTree.serialize([
             .init(number: 3, wireType: 2, value: .bytes(range + empty))
         ])
         let kept = ProtobufTree.serialize([.init(number: 3, wireType: 2, value: .bytes(empty))])
-        #expect(Pair.lastStanding(inside, .txn) == kept)
+        #expect(Pair.withoutOverriddenFields(inside, .txn) == kept)
     }
 
     @Test("a generated message that changes in a round trip is detected") func messages() {
@@ -120,11 +120,11 @@ struct DecoderCanaryTests {
     @Test("a response that is not canonical protobuf is detected") func answers() throws {
         let canonical = RequestSeeds.encoded(
             Etcdserverpb_PutResponse.with { $0.header.revision = 3 })
-        try Answers.check(canonical, as: Etcdserverpb_PutResponse.self)
+        try ResponseCheck.check(canonical, as: Etcdserverpb_PutResponse.self)
         for wrong in [canonical + [9], canonical.dropLast() + [0x83, 0x00]] {
             #expect(
                 breaks("responses are canonical protobuf") {
-                    try Answers.check(wrong, as: Etcdserverpb_PutResponse.self)
+                    try ResponseCheck.check(wrong, as: Etcdserverpb_PutResponse.self)
                 })
         }
     }
@@ -166,7 +166,7 @@ struct HTTP2CanaryTests {
 
     private func serverBreach(_ events: [ServerCore.Event]) -> String? {
         var order = ServerOrder()
-        do throws(PropertyBreach) {
+        do throws(PropertyViolation) {
             for event in events { _ = try order.take(event) }
             return nil
         } catch {
@@ -194,7 +194,7 @@ struct HTTP2CanaryTests {
         #expect(
             breaks("a finished stream has no events") {
                 _ = try answered.take(start)
-                answered.answered(1)
+                answered.responded(1)
                 _ = try answered.take(last)
             })
     }
@@ -202,20 +202,20 @@ struct HTTP2CanaryTests {
     @Test("out-of-order client events are detected") func clientOrder() {
         func breach(_ events: [ClientCore.Event]) -> String? {
             var order = ClientOrder()
-            do throws(PropertyBreach) {
+            do throws(PropertyViolation) {
                 for event in events { _ = try order.take(event) }
                 return nil
             } catch {
                 return error.property
             }
         }
-        let end = ClientCore.Event.finished(tag: 1, .answered(.ok, trailers: []))
+        let end = ClientCore.Event.finished(tag: 1, .responded(.ok, trailers: []))
         #expect(breach([.message(StreamID(1), tag: 1, []), end]) == nil)
         #expect(breach([end, end]) == "no event follows an RPC's end")
         #expect(breach([end, .drained(StreamID(1), tag: 1)]) == "no event follows an RPC's end")
         #expect(breach([.message(StreamID(1), tag: 9, [])]) == "events carry an RPC's tag")
         let failed = ClientCore.Event.failed(HTTP2ConnectionError(.protocolError, "x"))
-        #expect(breach([failed, .settled]) == "a failed connection has no events")
+        #expect(breach([failed, .settingsReceived]) == "a failed connection has no events")
     }
 
     @Test("events that depend on chunking are detected") func pieces() {
@@ -228,7 +228,7 @@ struct HTTP2CanaryTests {
     @Test("sent frames that violate RFC 9113 are detected") func sentFrames() {
         func breach(_ frames: [WireFrame], rest: [UInt8] = [], isServer: Bool = true) -> String? {
             var sent = SentFrames(isServer: isServer)
-            do throws(PropertyBreach) {
+            do throws(PropertyViolation) {
                 try sent.take(frames.flatMap(\.bytes) + rest)
                 return nil
             } catch {
@@ -262,7 +262,7 @@ struct HTTP2CanaryTests {
         let limits = HTTP2Limits()
         let sane = ServerLoad(
             assemblyBytes: 0, heldBytes: 0, openStreams: 1, unsentBytes: 10, dataBytes: 10,
-            sentBytes: 100, answerBytes: 10, grantedBytes: 100, frameCount: 2)
+            sentBytes: 100, responseBytes: 10, grantedBytes: 100, frameCount: 2)
         try sane.check(limits)
         let changes: [(String, (inout ServerLoad) -> Void)] = [
             ("incomplete messages stay within their bound", { $0.assemblyBytes = 1 << 30 }),

@@ -5,7 +5,7 @@ import KVCore
 import RaftCore
 import TestSupport
 import Testing
-import ValueRules
+import Validation
 
 @testable import DurableLog
 @testable import Fuzzing
@@ -20,13 +20,14 @@ struct StorageCanaryTests {
 
     @Test("an inconsistent recovered log is detected") func logSense() throws {
         let (log, _) = try recovered()
-        try LogTarget.checkSense(log)
+        try LogTarget.checkConsistency(log)
         var gap = log
         gap.entries.remove(at: 2)
-        #expect(breaks("entries are consecutive") { try LogTarget.checkSense(gap) })
+        #expect(breaks("entries are consecutive") { try LogTarget.checkConsistency(gap) })
         var ahead = log
         ahead.commitIndex = ahead.lastIndex + 1
-        #expect(breaks("the commit index is within the log") { try LogTarget.checkSense(ahead) })
+        #expect(
+            breaks("the commit index is within the log") { try LogTarget.checkConsistency(ahead) })
     }
 
     @Test("a log that loses entries after an append is detected") func continuation() throws {
@@ -55,7 +56,7 @@ struct StorageCanaryTests {
                     try EtcdBackupTarget.check(read, takenOver: 3)
                 })
         }
-        try EtcdBackupTarget.check(EtcdBackupError.foreign)
+        try EtcdBackupTarget.check(EtcdBackupError.notAnEtcdDatabase)
         #expect(
             breaks("reads stay within the file") {
                 try EtcdBackupTarget.check(EtcdBackupError.unreadable(""))
@@ -85,18 +86,19 @@ struct StorageCanaryTests {
     func rules()
         throws
     {
-        let rule = try ValueRule("integer 1..10")
+        let rule = try ValidationRule("integer 1..10")
         let fault = try #require(rule.check(Array("11".utf8)))
-        try ValueRulesTarget.check(fault.place, in: Array("11".utf8))
+        try ValueRulesTarget.check(fault.position, in: Array("11".utf8))
         #expect(
             breaks("an error position is within the input") {
-                let fault = try #require(try ValueRule("json").check(Array("{\n\n1".utf8)))
-                try ValueRulesTarget.check(fault.place, in: Array("{".utf8))
+                let fault = try #require(try ValidationRule("json").check(Array("{\n\n1".utf8)))
+                try ValueRulesTarget.check(fault.position, in: Array("{".utf8))
             })
         try ValueRulesTarget.check(fault, by: rule, of: Array("11".utf8))
         #expect(
             breaks("a rule survives a round trip") {
-                try ValueRulesTarget.check(fault, by: try ValueRule("json"), of: Array("11".utf8))
+                try ValueRulesTarget.check(
+                    fault, by: try ValidationRule("json"), of: Array("11".utf8))
             })
         #expect(
             breaks("a formatted rule can be parsed") {
@@ -166,7 +168,7 @@ struct StorageCanaryTests {
     private func breaksSnapshot(
         _ store: inout Store, _ content: [UInt8], _ property: String
     ) -> Bool {
-        do throws(PropertyBreach) {
+        do throws(PropertyViolation) {
             try SnapshotContentTarget.check(&store, content)
             return false
         } catch {
@@ -188,8 +190,8 @@ struct StorageCanaryTests {
             })
         var store = StoreSeeds.store(entries: 6)
         var twin = StoreSeeds.store(entries: 7)
-        var breach: PropertyBreach?
-        do throws(PropertyBreach) {
+        var breach: PropertyViolation?
+        do throws(PropertyViolation) {
             try EntryTarget.checkEqual(&store, &twin)
         } catch {
             breach = error
@@ -204,29 +206,29 @@ struct StorageCanaryTests {
         ] {
             #expect(
                 breaks("a request gets exactly one response") {
-                    _ = try CallTarget.judge(answers, .put)
+                    _ = try ClientRequestTarget.judge(answers, .put)
                 })
         }
         #expect(
             breaks("responses are canonical protobuf") {
-                _ = try CallTarget.judge([.success([1])], .put)
+                _ = try ClientRequestTarget.judge([.success([1])], .put)
             })
         #expect(
             breaks("a barrier's response is empty") {
-                _ = try CallTarget.judge([.success([1])], .barrier)
+                _ = try ClientRequestTarget.judge([.success([1])], .barrier)
             })
         let silent = RequestFailure(EtcdError(code: .internal, message: ""))
         #expect(
             breaks("a failure has a code and a message") {
-                _ = try CallTarget.judge([.failure(silent)], .put)
+                _ = try ClientRequestTarget.judge([.failure(silent)], .put)
             })
         #expect(
             breaks("no request stops a member") {
-                try CallTarget.checkRunning(.diverged(index: 1, leader: 2))
+                try ClientRequestTarget.checkRunning(.diverged(index: 1, leader: 2))
             })
         #expect(
             breaks("a member restarts with the same state") {
-                try CallTarget.checkRestarted(["3"], ["4"])
+                try ClientRequestTarget.checkRestarted(["3"], ["4"])
             })
     }
 
@@ -249,7 +251,7 @@ struct StorageCanaryTests {
             let wrong = next
             #expect(
                 breaks(property) {
-                    var watch = MemberWatch(status)
+                    var watch = MonotonicityCheck(status)
                     try watch.take(wrong)
                 })
         }

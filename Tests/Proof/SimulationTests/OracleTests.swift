@@ -15,14 +15,16 @@ struct OracleTests {
     private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 10_000, clocksJump: false))
 
     private func call(
-        _ id: CallID, _ request: Call.Request, floor: Int64 = 1, at time: Microseconds = 0
-    ) -> Call {
-        Call(
-            id: id, session: 0, request: request, invokedAt: time, member: 0, boot: 1,
+        _ id: SimulatedRequestID, _ request: SimulatedRequest.Operation, floor: Int64 = 1,
+        at time: Microseconds = 0
+    ) -> SimulatedRequest {
+        SimulatedRequest(
+            id: id, session: 0, operation: request, invokedAt: time, member: 0, boot: 1,
             floor: floor, compactionFloor: 0)
     }
 
-    private func put(_ key: String, _ value: String, lease: Int64 = 0) -> Call.Request {
+    private func put(_ key: String, _ value: String, lease: Int64 = 0) -> SimulatedRequest.Operation
+    {
         .put(
             Etcdserverpb_PutRequest.with {
                 $0.key = Data(key.utf8)
@@ -43,7 +45,7 @@ struct OracleTests {
     }
 
     private mutating func commit(
-        _ call: Call, kind: EntryKind, index: LogIndex, now: Microseconds = 0
+        _ call: SimulatedRequest, kind: EntryKind, index: LogIndex, now: Microseconds = 0
     ) throws {
         oracle.invoked(call)
         let bytes = Envelope.encode(
@@ -77,19 +79,19 @@ struct OracleTests {
             })
     }
 
-    private let readOfA = Call.Request.range(
+    private let readOfA = SimulatedRequest.Operation.range(
         Etcdserverpb_RangeRequest.with { $0.key = Data("a".utf8) })
 
     @Test("a write that is acknowledged before its commit, or with a wrong revision, is detected")
     mutating func writes() throws {
         let first = call(1, put("a", "x"))
-        let early = try notices { try $0.oracle.answered(first, putAnswer(revision: 2)) }
+        let early = try notices { try $0.oracle.succeeded(first, putAnswer(revision: 2)) }
         #expect(early)
         try commit(first, kind: .put, index: 1)
-        try oracle.answered(first, putAnswer(revision: 2))
+        try oracle.succeeded(first, putAnswer(revision: 2))
         let second = call(2, put("a", "y"))
         try commit(second, kind: .put, index: 2)
-        let wrong = try notices { try $0.oracle.answered(second, putAnswer(revision: 2)) }
+        let wrong = try notices { try $0.oracle.succeeded(second, putAnswer(revision: 2)) }
         #expect(wrong)
     }
 
@@ -114,14 +116,14 @@ struct OracleTests {
         let first = call(1, put("a", "x"))
         try commit(first, kind: .put, index: 1)
         let version = oracle.model.value(Array("a".utf8), at: 2)!
-        try oracle.answered(call(2, readOfA, floor: 2), rangeAnswer(revision: 2, [version]))
+        try oracle.succeeded(call(2, readOfA, floor: 2), rangeAnswer(revision: 2, [version]))
         let lies: [(floor: Int64, answer: [UInt8])] = [
             (2, try rangeAnswer(revision: 1, [])), (2, try rangeAnswer(revision: 2, [])),
             (2, try rangeAnswer(revision: 3, [version])),
         ]
         for lie in lies {
             let isNoticed = try notices {
-                try $0.oracle.answered(call(3, readOfA, floor: lie.floor), lie.answer)
+                try $0.oracle.succeeded(call(3, readOfA, floor: lie.floor), lie.answer)
             }
             #expect(isNoticed)
         }
@@ -142,9 +144,9 @@ struct OracleTests {
                 })
         }
         let renew = call(8, .keepAlive(lease: 7), at: 5_000_000)
-        let calledGone = try notices { try $0.oracle.answered(renew, renewal(0)) }
+        let calledGone = try notices { try $0.oracle.succeeded(renew, renewal(0)) }
         #expect(calledGone)
-        try oracle.answered(renew, try renewal(10))
+        try oracle.succeeded(renew, try renewal(10))
         // An abandoned renewal may have taken effect at any time until it was abandoned.
         let end = oracle.leases.lastEnd(newestLeadership: 0)
         oracle.ended(call(10, .keepAlive(lease: 7), at: 5_500_000), now: 7_000_000)
@@ -153,7 +155,7 @@ struct OracleTests {
         #expect(early)
         try expire(7, index: 2, now: 15_000_000)
         let late = try notices {
-            try $0.oracle.answered(call(9, .keepAlive(lease: 7), at: 16_000_000), renewal(10))
+            try $0.oracle.succeeded(call(9, .keepAlive(lease: 7), at: 16_000_000), renewal(10))
         }
         #expect(late)
     }
@@ -190,7 +192,8 @@ struct OracleTests {
     mutating func watches() throws {
         for number in 1...4 {
             try commit(
-                call(CallID(number), put("a", "\(number)")), kind: .put, index: LogIndex(number))
+                call(SimulatedRequestID(number), put("a", "\(number)")), kind: .put,
+                index: LogIndex(number))
         }
         let model = oracle.model
         let events = (2...5).map { event(model.changes(at: $0)[0]) }
@@ -234,7 +237,7 @@ struct OracleTests {
             #expect(isNoticed, "after resuming: \(lie)")
         }
         let early = response(revision: 1, [events[0]])
-        let hasOldHeader = Self.notices(WatchOracle(watch.wish, start: 2)) {
+        let hasOldHeader = Self.notices(WatchOracle(watch.options, start: 2)) {
             watch throws(Violation) in try watch.received(early, model: model)
         }
         #expect(hasOldHeader)

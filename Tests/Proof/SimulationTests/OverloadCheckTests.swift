@@ -10,22 +10,22 @@ import Testing
 /// Each test gives a check the behaviour that it forbids, and the nearest behaviour that it allows.
 @Suite("The simulator's overload checks")
 struct OverloadCheckTests {
-    private let world: World
+    private let world: SimulationRun
     private let leader: Member
 
     init() throws {
         var scenario = Scenario()
         scenario.members = 3
-        world = World(seed: 1, scenario: scenario)
+        world = SimulationRun(seed: 1, scenario: scenario)
         world.runUntil(4_000_000)
         leader = try #require(world.leadingMember)
     }
 
-    private func call(_ request: Call.Request) -> Call {
-        let call = Call(
-            id: 1 << 40, session: 0, request: request, invokedAt: world.now,
+    private func call(_ request: SimulatedRequest.Operation) -> SimulatedRequest {
+        let call = SimulatedRequest(
+            id: 1 << 40, session: 0, operation: request, invokedAt: world.now,
             member: leader.position, boot: leader.boot, floor: 0, compactionFloor: 0)
-        world.clients.calls[call.id] = call
+        world.clients.requests[call.id] = call
         return call
     }
 
@@ -42,10 +42,10 @@ struct OverloadCheckTests {
     @Test("no range may be served to a paused connection")
     func pausedConnection() {
         let range = call(.range(Etcdserverpb_RangeRequest()))
-        leader.process?.pausedClients = [World.client(ofSession: 1)]
+        leader.process?.pausedClients = [SimulationRun.client(ofSession: 1)]
         world.checkMemoryBudget(serving: range.id, [1], at: leader)
         #expect(world.violation == nil)
-        leader.process?.pausedClients = [World.client(ofSession: 0)]
+        leader.process?.pausedClients = [SimulationRun.client(ofSession: 0)]
         world.checkMemoryBudget(serving: range.id, [1], at: leader)
         #expect("\(world.violation as Any)".contains("MemoryBudget"))
     }

@@ -14,14 +14,16 @@ import Testing
 @Suite("The oracle's permission checks") struct UserOracleTests {
     private var oracle = Oracle(leases: LeaseOracle(driftPerMillion: 0, clocksJump: false))
     private var index: LogIndex = 0
-    private var nextID: CallID = 1
+    private var nextID: SimulatedRequestID = 1
 
-    private static let ann = Principal(name: Array("ann".utf8), provenAt: 100)
+    private static let ann = Principal(name: Array("ann".utf8), authRevision: 100)
 
     /// Creates a cluster with the users root and ann, and the keys `a` and `b`. Ann may read and
     /// write only `a`.
     init() throws {
-        try commit(.clusterVersion, ClusterRules(version: 3, quotaBytes: .max).encode(), nil)
+        try commit(
+            .clusterVersion, ClusterVersionRecord(clusterVersion: 3, quotaBytes: .max).encode(), nil
+        )
         for key in ["a", "b"] { try commit(put(key)) }
         let (root, ann) = (AuthState.root, Self.ann.name)
         for change: AuthChange in [
@@ -31,7 +33,7 @@ import Testing
         ] { try acknowledge(change) }
     }
 
-    private func put(_ key: String) -> Call.Request {
+    private func put(_ key: String) -> SimulatedRequest.Operation {
         .put(
             Etcdserverpb_PutRequest.with {
                 $0.key = Data(key.utf8)
@@ -39,7 +41,7 @@ import Testing
             })
     }
 
-    private func get(_ key: String, serializable: Bool = false) -> Call.Request {
+    private func get(_ key: String, serializable: Bool = false) -> SimulatedRequest.Operation {
         .range(
             Etcdserverpb_RangeRequest.with {
                 $0.key = Data(key.utf8)
@@ -47,10 +49,12 @@ import Testing
             })
     }
 
-    private mutating func call(_ request: Call.Request, _ principal: Principal? = ann) -> Call {
+    private mutating func call(_ request: SimulatedRequest.Operation, _ principal: Principal? = ann)
+        -> SimulatedRequest
+    {
         defer { nextID += 1 }
-        return Call(
-            id: nextID, session: 0, request: request, invokedAt: 0, member: 0, boot: 1, floor: 1,
+        return SimulatedRequest(
+            id: nextID, session: 0, operation: request, invokedAt: 0, member: 0, boot: 1, floor: 1,
             compactionFloor: 0, principal: principal, usersFloor: oracle.acknowledgedUsers)
     }
 
@@ -60,15 +64,16 @@ import Testing
         index += 1
         let entry = Envelope.encode(
             kind: kind, origin: Origin(member: 1, boot: 1, sequence: principal == nil ? 0 : index),
-            authRevision: principal?.provenAt ?? 0, user: principal?.name[...] ?? [], body: body)
+            authRevision: principal?.authRevision ?? 0, user: principal?.name[...] ?? [], body: body
+        )
         try oracle.committed(
             entry, at: LogPosition(index: index, term: 1, chain: index), now: 0)
     }
 
     @discardableResult
     private mutating func commit(
-        _ request: Call.Request, by principal: Principal? = Clients.root
-    ) throws -> Call {
+        _ request: SimulatedRequest.Operation, by principal: Principal? = Clients.root
+    ) throws -> SimulatedRequest {
         let call = call(request, principal)
         try commit(
             {
@@ -84,7 +89,7 @@ import Testing
     private mutating func acknowledge(_ change: AuthChange) throws {
         let call = try commit(.users(change))
         let revision = oracle.model.revision
-        try oracle.answered(
+        try oracle.succeeded(
             call,
             Etcdserverpb_AuthEnableResponse.with { $0.header.revision = revision }.serializedBytes()
         )
@@ -107,23 +112,23 @@ import Testing
 
     @Test("a read that succeeds without permission is detected") mutating func reads() throws {
         let own = call(get("a"))
-        try oracle.answered(own, answer("a"))
+        try oracle.succeeded(own, answer("a"))
         let foreign = call(get("b"))
-        #expect(try notices { try $0.oracle.answered(foreign, answer("b")) })
+        #expect(try notices { try $0.oracle.succeeded(foreign, answer("b")) })
         let nobody = call(get("a"), nil)
-        #expect(try notices { try $0.oracle.answered(nobody, answer("a")) })
+        #expect(try notices { try $0.oracle.succeeded(nobody, answer("a")) })
         // A read that overlaps a permission change may get either result. A later read may get only
         // the new one.
         let permission = Permission(.read, key: Array("b".utf8))
         let before = call(get("b"))
         try acknowledge(.grantPermission(permission, role: [1]))
-        try oracle.answered(before, answer("b"))
+        try oracle.succeeded(before, answer("b"))
         try acknowledge(.revokePermission(key: permission.key, rangeEnd: [], role: [1]))
         let behind = call(get("b"))
-        #expect(try notices { try $0.oracle.answered(behind, answer("b")) })
+        #expect(try notices { try $0.oracle.succeeded(behind, answer("b")) })
         // A serializable read may reach a member that has not applied the change yet.
         let past = call(get("b", serializable: true))
-        try oracle.answered(past, answer("b"))
+        try oracle.succeeded(past, answer("b"))
     }
 
     @Test("the denial of a permitted request is detected") mutating func refusals() throws {
@@ -156,7 +161,7 @@ import Testing
         var watch = WatchOracle(.init(key: Array("a".utf8), end: []), start: 0)
         watch.principal = Self.ann
         var stream = WatchStreamOracle()
-        stream.asked(for: watch)
+        stream.didRequest(watch)
         try stream.received(
             response { $0.created = true }, model: oracle.model, users: oracle.users)
         let end = response {

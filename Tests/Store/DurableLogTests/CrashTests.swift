@@ -404,7 +404,7 @@ struct ReadBackTests {
         // cache.
         disk = driver.disk
         let shown = try LogRecovery.open(&disk, identity: testIdentity)
-        #expect(shown.provenIndex == 1 && shown.lastIndex == 3)
+        #expect(shown.durableIndex == 1 && shown.lastIndex == 3)
         var restarted = LogDriver(opening: disk, recovered: shown)
         restarted.log.append(.init(entries: [entry(4)]), token: 1, commitIndex: 0)
         restarted.settle()

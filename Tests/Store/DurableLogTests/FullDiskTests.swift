@@ -5,7 +5,7 @@ import Testing
 @Suite("A log on a full disk")
 struct FullDiskTests {
     /// Returns a log on a disk with no space for its next segment.
-    private func shortLog() throws -> LogDriver {
+    private func logOnFullDisk() throws -> LogDriver {
         var disk = try freshDisk()
         let recovered = try LogRecovery.open(&disk, identity: testIdentity)
         disk.capacity = disk.usedBytes
@@ -16,9 +16,9 @@ struct FullDiskTests {
 
     @Test("the log reports a full disk once, fills the active segment, and then waits for space")
     func goesOn() throws {
-        var driver = try shortLog()
-        #expect(driver.shortages == [true])
-        let shortage = driver.log.shortage
+        var driver = try logOnFullDisk()
+        #expect(driver.diskFullReports == [true])
+        let shortage = driver.log.allocationError
         #expect(shortage?.kind == .noSpace)
         var last: UInt64 = 0
         repeat {
@@ -28,17 +28,17 @@ struct FullDiskTests {
         } while driver.durable.contains(last)
         // The entries fill most of the 16 KiB segment.
         #expect(last > 8)
-        driver.log.lookForRoom()
+        driver.log.retryAllocation()
         driver.settle()
-        #expect(driver.shortages == [true] && !driver.durable.contains(last))
+        #expect(driver.diskFullReports == [true] && !driver.durable.contains(last))
         #expect(driver.failure == nil)
 
         driver.disk.capacity = .max
         driver.settle()
         #expect(!driver.durable.contains(last), "allocation is retried only on request")
-        driver.log.lookForRoom()
+        driver.log.retryAllocation()
         driver.settle()
-        #expect(driver.shortages == [true, false])
+        #expect(driver.diskFullReports == [true, false])
         #expect(driver.durable.contains(last))
         let recovered = try LogRecovery.open(&driver.disk, identity: testIdentity)
         #expect(recovered.entries == (1...last).map { entry($0, size: 900) })
@@ -48,7 +48,7 @@ struct FullDiskTests {
         "entries within the reported remaining space become durable",
         arguments: [1, 60, 700, 3_000], [false, true])
     func remaining(size: Int, withReserve: Bool) throws {
-        var driver = try shortLog()
+        var driver = try logOnFullDisk()
         var index: UInt64 = 0
         while LogEntry.recordByteCount(size)
             <= driver.log.remainingEntryBytes(withReserve: withReserve)
@@ -84,18 +84,18 @@ struct FullDiskTests {
                 .init(entries: [entry(index, size: 900)]), token: index, commitIndex: 0)
             driver.settle()
         }
-        let isShort = driver.log.isShortOfRoom && driver.log.hasOlderSegments
+        let isShort = driver.log.isDiskFull && driver.log.hasOlderSegments
         #expect(isShort)
         driver.log.compact(to: LogBase(index: last, term: 1, chain: 3, configuration: [4]))
         driver.settle()
-        #expect(driver.shortages == [true, false])
+        #expect(driver.diskFullReports == [true, false])
         #expect(driver.durable.contains(end))
         #expect(driver.failure == nil)
     }
 
     @Test("a batch write that fails for lack of space stops the log, because it may be partial")
     func batch() throws {
-        var driver = try shortLog()
+        var driver = try logOnFullDisk()
         driver.log.append(.init(entries: [entry(1)]), token: 1, commitIndex: 0)
         driver.collect()
         let operation = driver.pending.removeFirst()

@@ -20,7 +20,7 @@ struct LogDriver: ~Copyable {
     var read: [UInt64: [LogEntry]] = [:]
     var failure: LogError?
     /// Whether the disk was full, at each change that the log reported.
-    var shortages: [Bool] = []
+    var diskFullReports: [Bool] = []
 
     init(opening disk: MemoryDisk, recovered: RecoveredLog) {
         self.disk = disk
@@ -37,7 +37,7 @@ struct LogDriver: ~Copyable {
             case .durable(let token): durable.append(token)
             case .entries(let request, let entries): read[request] = entries
             case .entriesGone(let request): read[request] = []
-            case .roomChanged: shortages.append(log.isShortOfRoom)
+            case .diskSpaceChanged: diskFullReports.append(log.isDiskFull)
             case .failed(let error): failure = error
             }
         }

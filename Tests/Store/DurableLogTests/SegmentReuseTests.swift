@@ -5,7 +5,7 @@ import Testing
 @Suite("Recycled segments")
 struct SegmentReuseTests {
     /// Returns a log that has recycled all its segments, with its base and its last index.
-    private func worn() throws -> (disk: MemoryDisk, base: LogBase, last: UInt64) {
+    private func recycledLog() throws -> (disk: MemoryDisk, base: LogBase, last: UInt64) {
         var disk = try freshDisk()
         var driver = LogDriver(
             opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
@@ -33,7 +33,7 @@ struct SegmentReuseTests {
 
     @Test("recovery ignores the stale batches of a recycled segment")
     func earlierLife() throws {
-        var (disk, base, last) = try worn()
+        var (disk, base, last) = try recycledLog()
         let files = try disk.list().filter { $0.hasPrefix("log-") }
         #expect(!files.contains("log-0000000000000001"))
         #expect(files.count <= 3 + smallSettings.maxReadySegments)
@@ -49,7 +49,7 @@ struct SegmentReuseTests {
 
     @Test("a torn batch before stale ones is discarded and reported")
     func tornBatch() throws {
-        var (disk, base, last) = try worn()
+        var (disk, base, last) = try recycledLog()
         var driver = LogDriver(
             opening: disk, recovered: try LogRecovery.open(&disk, identity: testIdentity))
         driver.settle()
@@ -65,7 +65,7 @@ struct SegmentReuseTests {
 
     @Test("damage in a synced batch of a recycled segment is corruption")
     func rot() throws {
-        var (disk, _, _) = try worn()
+        var (disk, _, _) = try recycledLog()
         let (file, _) = try end(of: &disk)
         disk.flipBit(in: file, at: 512 + 33)
         #expect(throws: LogError.self) {
@@ -75,7 +75,7 @@ struct SegmentReuseTests {
 
     @Test("a stale segment header is corruption if a current batch follows it")
     func oldHeader() throws {
-        var (disk, _, _) = try worn()
+        var (disk, _, _) = try recycledLog()
         let (file, _) = try end(of: &disk)
         let first = try #require(disk.list().first { $0.hasPrefix("log-") })
         #expect(first != file)
@@ -87,7 +87,7 @@ struct SegmentReuseTests {
 
     @Test("a renamed segment that still has its old header is treated as unused")
     func renamedOnly() throws {
-        var (disk, base, last) = try worn()
+        var (disk, base, last) = try recycledLog()
         let files = try disk.list().filter { $0.hasPrefix("log-") }
         let (file, _) = try end(of: &disk)
         let ready = try #require(files.first { $0 > file })

@@ -9,9 +9,9 @@ struct StartRecordTests {
     func starts() throws {
         var disk = MemoryDisk()
         var record = try StartRecord.load(from: &disk)
-        #expect(record.numbers == [])
+        #expect(record.startIDs == [])
         for number in 1...1_003 { try record.add(UInt64(number), to: &disk) }
-        #expect(try StartRecord.load(from: &disk).numbers == (4...1_003).map { UInt64($0) })
+        #expect(try StartRecord.load(from: &disk).startIDs == (4...1_003).map { UInt64($0) })
     }
 
     @Test("a damaged start record is an error")

@@ -6,10 +6,10 @@ import Testing
 
 extension Member {
     /// Returns a member at the cluster version that supports purges.
-    static func purging() -> Member {
+    static func withPurgeSupport() -> Member {
         let member = Member()
-        let rules = ClusterRules(
-            version: ClusterRules.versionWithPurgeAndDocumentRules,
+        let rules = ClusterVersionRecord(
+            clusterVersion: ClusterVersionRecord.versionWithPurgeAndDocumentRules,
             quotaBytes: StoreLimits().quotaBytes)
         member.apply(.clusterVersion, rules.encode())
         return member
@@ -47,11 +47,11 @@ struct ChangePageTests {
 
     /// Manual transactions over varying keys, with varying gaps between their revisions.
     private func filled() -> Member {
-        let member = Member.purging()
+        let member = Member.withPurgeSupport()
         for round in 1...40 {
             let puts = Self.keys.enumerated().filter { (round * 7919) >> $0.offset & 1 == 1 }
                 .map { RequestOperation.put(putRequest($0.element, "\(round)")) }
-            member.ask(.txn, encoded(txnRequest(then: puts).encode), because: "")
+            member.applyRequest(.txn, encoded(txnRequest(then: puts).encode), because: "")
             for _ in 0..<(round * round) % 37 { member.put("application", "") }
         }
         return member
@@ -59,7 +59,7 @@ struct ChangePageTests {
 
     /// Builds the expected list from the history query by key.
     private func expected(_ member: Member, where isWanted: (String) -> Bool) throws -> [String] {
-        try member.kept("\0", end: "\0").filter { isWanted(text($0.key)) }
+        try member.changeRecords("\0", end: "\0").filter { isWanted(text($0.key)) }
             .sorted { $0.numbers.modRevision > $1.numbers.modRevision }
             .map { "\(text($0.key))@\($0.numbers.modRevision)" }
     }
@@ -85,7 +85,7 @@ struct ChangePageTests {
         let member = filled()
         let readable = ["a/1", "a/2", "z", "martlet/rollouts/to/b/", "martlet/rollouts/values/a/1"]
         let wanted = try expected(member, where: readable.contains)
-        member.enableUsers()
+        member.enableAuth()
         member.addUser(
             "alice", (.read, "a/", "a0"), (.write, "b/", "b0"), (.readWrite, "z", ""),
             (.read, "martlet/rollouts/", "martlet/rollouts0"))
@@ -100,10 +100,10 @@ struct ChangePageTests {
 
     @Test("a revision with many unwanted keys costs a few searches")
     func seeks() throws {
-        let member = Member.purging()
+        let member = Member.withPurgeSupport()
         member.put("mine", "1", because: "")
         for number in 0..<500 { member.put("other/\(number)", "") }
-        member.ask(
+        member.applyRequest(
             .deleteRange, encoded(deleteRequest("other/", end: "other0").encode), because: "")
         let (changes, cursors) = try member.pages([("mine", "")], limits: .init(searches: 30))
         #expect(changes == ["mine@2"] && cursors.isEmpty)
@@ -111,11 +111,11 @@ struct ChangePageTests {
 
     @Test("each change has the value that it replaced, and is marked if it was automatic")
     func replaced() throws {
-        let member = Member.purging()
+        let member = Member.withPurgeSupport()
         member.put("martlet/history/k", "50")
         member.put("k", "one", because: "")
         member.put("k", "two")
-        member.ask(.deleteRange, encoded(deleteRequest("k").encode), because: "")
+        member.applyRequest(.deleteRange, encoded(deleteRequest("k").encode), because: "")
         member.put("k", "three", because: "")
         let copy = Member(try decodeSnapshot(member.snapshot(), pieces: 100))
         var request = ChangesRequest()
@@ -131,23 +131,23 @@ struct ChangePageTests {
 
     @Test("earlier cluster versions do not mark automatic changes")
     func unmarked() throws {
-        let member = Member.remembering()
+        let member = Member.withChangeHistory()
         member.put("martlet/history/k", "50")
         member.put("k", "one")
-        #expect(try member.kept("k").map(\.note.isAutomatic) == [false])
+        #expect(try member.changeRecords("k").map(\.note.isAutomatic) == [false])
     }
 
     @Test("the predicted effects of a last will match those of revoking its lease")
     func effects() throws {
-        let member = Member.purging()
+        let member = Member.withPurgeSupport()
         member.grant(7, ttl: 60)
         for key in ["changed", "deleted", "overtaken"] { member.put(key, "old") }
-        _ = member.provisional(
+        _ = member.confirmedCommit(
             7, .put(putRequest("changed", "new")), .deleteRange(deleteRequest("deleted")),
             .put(putRequest("created", "new")), .put(putRequest("overtaken", "new")))
         member.put("overtaken", "newer")
         _ = member.will(7, txnRequest(then: [.deleteRange(deleteRequest("x/", end: "x0"))]))
-        let will = try #require(member.store.memory.wills[7])
+        let will = try #require(member.store.extensionState.wills[7])
         #expect(
             member.store.effects(of: will, lease: 7) == [
                 WillEffect(kind: .change, key: "changed".raw),
@@ -157,7 +157,7 @@ struct ChangePageTests {
             ])
         var revoke = LeaseRevokeRequest()
         revoke.id = 7
-        member.ask(.leaseRevoke, encoded(revoke.encode))
+        member.applyRequest(.leaseRevoke, encoded(revoke.encode))
         #expect(
             try ["changed", "deleted", "created", "overtaken"].map(member.value)
                 == ["old", "old", nil, "newer"])

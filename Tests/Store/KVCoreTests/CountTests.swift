@@ -67,9 +67,9 @@ struct CountTests {
                 let range = start..<start + 1 + generator.below(size)
                 let expected = Int64(keys.count(where: range.contains))
                 var request = count(range, at: revision)
-                #expect(try member.answer(request).count == expected)
+                #expect(try member.rangeOutcome(request).count == expected)
                 (request.countOnly, request.limit) = (false, 3)
-                let page = try member.answer(request)
+                let page = try member.rangeOutcome(request)
                 #expect(page.count == expected && page.more == (expected > 3))
                 var message: [UInt8] = []
                 page.encodeResponse(ResponseHeader(), into: &message)

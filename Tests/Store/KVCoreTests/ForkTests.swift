@@ -7,7 +7,7 @@ import Testing
 @Suite("Work off the event loop")
 struct ForkTests {
     private func filled() -> Member {
-        let member = Member.remembering()
+        let member = Member.withChangeHistory()
         for lease in Int64(1)...30 { member.grant(lease, ttl: 100 - lease) }
         for number in 0..<300 { member.put("k\(number)", lease: number < 100 ? 1 : 0) }
         return member
@@ -68,29 +68,30 @@ struct ForkTests {
     @Test("a confirmed commit of a range is large if it is compared with many unconfirmed changes")
     func pendingChanges() throws {
         let member = filled()
-        #expect(member.provisional(2, .deleteRange(deleteRequest("k", end: "l"))).error == nil)
+        #expect(member.confirmedCommit(2, .deleteRange(deleteRequest("k", end: "l"))).error == nil)
         let range = txnRequest(then: [.deleteRange(deleteRequest("x", end: "y"))])
-        #expect(try !isInline(member, .provisional, leaseTransaction(3, range)))
+        #expect(try !isInline(member, .confirmedCommit, leaseTransaction(3, range)))
         let key = TxnRequest(putRequest("x", "v"))
-        #expect(try isInline(member, .provisional, leaseTransaction(3, key)))
+        #expect(try isInline(member, .confirmedCommit, leaseTransaction(3, key)))
     }
 
     @Test("an entry that expires or evicts many change history records is not applied inline")
     func droppedChanges() throws {
         var limits = StoreLimits()
         limits.quotaBytes = 4 << 20
-        let member = Member.remembering(limits)
+        let member = Member.withChangeHistory(limits)
         for number in 0..<300 { member.put("k\(number)") }
         member.put("martlet/history/kept/", "50")
-        member.ask(.deleteRange, encoded(deleteRequest("k", end: "kA").encode), because: "old")
+        member.applyRequest(
+            .deleteRange, encoded(deleteRequest("k", end: "kA").encode), because: "old")
         var through: [UInt8] = []
         through.append(littleEndian: member.store.revision)
-        #expect(try !isInline(member, .forget, through))
+        #expect(try !isInline(member, .historyExpiry, through))
 
         func put(_ key: String) -> [UInt8] { encoded(putRequest(key, "v").encode) }
         #expect(try isInline(member, .put, put("a"), reason: "there is room"))
         member.put("b", String(repeating: "x", count: 340_000), because: "nearly full")
-        #expect(member.store.keptBeginning == 0)
+        #expect(member.store.changeHistoryStart == 0)
         #expect(try !isInline(member, .put, put("a"), reason: "new"))
         #expect(try !isInline(member, .put, put("kept/a")))
         #expect(try isInline(member, .put, put("a")))
@@ -117,7 +118,7 @@ struct ForkTests {
     @Test("deferred hash, lease and last will responses are unaffected by later changes")
     func computedResponses() throws {
         let member = filled()
-        #expect(member.provisional(2, .put(putRequest("p", "v"))).error == nil)
+        #expect(member.confirmedCommit(2, .put(putRequest("p", "v"))).error == nil)
         for lease in Int64(1)...20 {
             #expect(member.will(lease, TxnRequest(putRequest("w", "v"))).error == nil)
         }

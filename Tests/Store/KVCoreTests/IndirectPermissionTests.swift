@@ -11,16 +11,18 @@ struct IndirectPermissionTests {
     private static let everything = rangeRequest(all, end: end)
 
     /// Bob's rollout has revision 2 and a failure report from web-1; Alice's has revision 3.
-    private func member(version: UInt32 = ClusterRules.newestVersion) -> Member {
+    private func member(version: UInt32 = ClusterVersionRecord.newestVersion) -> Member {
         let member = Member()
-        member.apply(.clusterVersion, ClusterRules(version: version, quotaBytes: 1 << 30).encode())
+        member.apply(
+            .clusterVersion,
+            ClusterVersionRecord(clusterVersion: version, quotaBytes: 1 << 30).encode())
         for key in ["to/bob/", "to/alice/"] { member.put(Self.all + key) }
         member.put("martlet/history/" + Self.all, "50")
         member.put(Self.all + "values/alice/a")
         for lease: Int64 in [1, 2] { member.grant(lease) }
         member.put(Self.secret, lease: 1)
         member.put(Self.refusal, #"{"rollout":2}"#)
-        member.enableUsers()
+        member.enableAuth()
         let rollouts = (Permission.Access.readWrite, Self.all, Self.end)
         for name in ["alice", "bob"] {
             member.addUser(name, (.readWrite, name + "/", name + "0"), rollouts)
@@ -69,7 +71,7 @@ struct IndirectPermissionTests {
         (put(all + "refusals/ended//x", #"{"rollout":1}"#), ["alice", "bob", "web"]),
         (onLease(.leaseRevoke, 1), ["bob"]),
         (onLease(.will, 2, putRequest(secret, "")), ["bob"]),
-        (onLease(.provisional, 2, putRequest(refusal, #"{"rollout":2}"#)), ["bob"]),
+        (onLease(.confirmedCommit, 2, putRequest(refusal, #"{"rollout":2}"#)), ["bob"]),
         (
             (
                 .txn,
@@ -146,7 +148,7 @@ struct IndirectPermissionTests {
             .revokePermission(
                 key: Array("bob/".utf8), rangeEnd: Array("bob0".utf8), role: Array("bob".utf8)))
         deliveries = []
-        hub.endForbidden(by: member.store, into: &deliveries)
+        hub.cancelUnauthorized(by: member.store, into: &deliveries)
         #expect(member.apply(.put, Self.put(Self.secret).body, by: "root").error == nil)
         hub.publish(changesOf: member.store, into: &deliveries)
         #expect(deliveries.isEmpty)
@@ -157,9 +159,9 @@ struct IndirectPermissionTests {
         let member = member()
         let puts = [Self.secret, Self.all + "x"].map { RequestOperation.put(putRequest($0, "")) }
         #expect(member.apply(.txn, encoded(txnRequest(then: puts).encode), by: "root").error == nil)
-        var portions = WatchPortions()
-        portions.changes = 1
-        var hub = WatchHub(revision: member.store.revision, portions: portions)
+        var workLimits = WatchWorkLimits()
+        workLimits.changes = 1
+        var hub = WatchHub(revision: member.store.revision, limits: workLimits)
         var (watch, deliveries) = (WatchCreateRequest(), [WatchDelivery]())
         (watch.key, watch.rangeEnd) = (Self.all.raw, Self.end.raw)
         watch.startRevision = member.store.revision
@@ -169,7 +171,7 @@ struct IndirectPermissionTests {
         member.change(
             .revokePermission(
                 key: Array("bob/".utf8), rangeEnd: Array("bob0".utf8), role: Array("bob".utf8)))
-        hub.endForbidden(by: member.store, into: &deliveries)
+        hub.cancelUnauthorized(by: member.store, into: &deliveries)
         while hub.catchUp(store: member.store, maxBytes: 1 << 20, into: &deliveries) == .more {}
         let text = deliveries.map(describe).joined()
         #expect(text.contains(Self.all + "x") && !text.contains(Self.secret))
@@ -179,9 +181,9 @@ struct IndirectPermissionTests {
     func reviewInSteps() {
         let member = member()
         #expect(member.apply(.put, Self.put("bob/a").body, by: "root").error == nil)
-        var portions = WatchPortions()
-        portions.visits = 2
-        var hub = WatchHub(revision: member.store.revision, portions: portions)
+        var workLimits = WatchWorkLimits()
+        workLimits.visits = 2
+        var hub = WatchHub(revision: member.store.revision, limits: workLimits)
         var (watch, deliveries) = (WatchCreateRequest(), [WatchDelivery]())
         (watch.key, watch.startRevision) = ("bob/a".raw, 1)
         for (stream, user) in ["bob", "root", "bob", "bob", "bob"].enumerated() {
@@ -194,7 +196,7 @@ struct IndirectPermissionTests {
                 key: Array("bob/".utf8), rangeEnd: Array("bob0".utf8), role: Array("bob".utf8)))
         deliveries = []
         hub.closeStream(2)
-        hub.endForbidden(by: member.store, into: &deliveries)
+        hub.cancelUnauthorized(by: member.store, into: &deliveries)
         while hub.catchUp(store: member.store, maxBytes: 1 << 20, into: &deliveries) == .more {
             hub.step(store: member.store, into: &deliveries)
         }
@@ -220,7 +222,8 @@ struct IndirectPermissionTests {
             member.apply(entry.kind, entry.body, by: user).error
         }
         #expect(
-            error(Self.onLease(.provisional, 2, putRequest("bob/limit", "2")), by: "bob") == nil)
+            error(Self.onLease(.confirmedCommit, 2, putRequest("bob/limit", "2")), by: "bob") == nil
+        )
         #expect(error(Self.put("alice/x", lease: 2), by: "alice") == .permissionDenied)
         #expect(error(Self.put("alice/x", lease: 2), by: "root") == nil)
         #expect(error(Self.onLease(.will, 2), by: "alice") == .permissionDenied)

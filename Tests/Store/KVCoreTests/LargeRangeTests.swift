@@ -11,7 +11,7 @@ struct LargeRangeTests {
     /// Returns the response as it is encoded in one piece.
     private func whole(_ member: Member, _ request: RangeRequest) throws -> [UInt8] {
         var bytes: [UInt8] = []
-        try member.answer(request).encodeResponse(Self.header, into: &bytes)
+        try member.rangeOutcome(request).encodeResponse(Self.header, into: &bytes)
         return bytes
     }
 

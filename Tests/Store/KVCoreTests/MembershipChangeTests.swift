@@ -20,7 +20,7 @@ struct MembershipChangeTests {
             isInSync: { !behind.contains($0) })
     }
 
-    private func refusal(_ view: MembershipView, _ change: MembershipChange) -> EtcdError? {
+    private func rejection(_ view: MembershipView, _ change: MembershipChange) -> EtcdError? {
         do throws(EtcdError) {
             _ = try view.record(after: change, newID: 7)
             return nil
@@ -47,55 +47,55 @@ struct MembershipChangeTests {
     func refusals() {
         let all = view(three.map { member($0) })
         let new = MembershipChange.add(peerURLs: ["http://new:2380"], isLearner: false)
-        #expect(refusal(all, .add(peerURLs: [], isLearner: false)) == .invalidMemberURLs)
+        #expect(rejection(all, .add(peerURLs: [], isLearner: false)) == .invalidMemberURLs)
         #expect(
-            refusal(all, .add(peerURLs: ["http://n2:2380"], isLearner: false)) == .peerURLsExist)
-        #expect(refusal(all, .remove(id: 4)) == .memberNotFound)
-        #expect(refusal(all, .promote(id: 1)) == .memberNotLearner)
-        #expect(refusal(all, .update(id: 1, peerURLs: ["http://n2:2380"])) == .peerURLsExist)
-        #expect(refusal(all, .update(id: 1, peerURLs: ["http://n1:2380"])) == nil)
+            rejection(all, .add(peerURLs: ["http://n2:2380"], isLearner: false)) == .peerURLsExist)
+        #expect(rejection(all, .remove(id: 4)) == .memberNotFound)
+        #expect(rejection(all, .promote(id: 1)) == .memberNotLearner)
+        #expect(rejection(all, .update(id: 1, peerURLs: ["http://n2:2380"])) == .peerURLsExist)
+        #expect(rejection(all, .update(id: 1, peerURLs: ["http://n1:2380"])) == nil)
         let learning = view([member(1), member(2, .learner)], behind: [2])
-        #expect(refusal(learning, .promote(id: 2)) == .learnerNotReady)
+        #expect(rejection(learning, .promote(id: 2)) == .learnerNotReady)
         #expect(
-            refusal(learning, .add(peerURLs: ["http://new:2380"], isLearner: true))
+            rejection(learning, .add(peerURLs: ["http://new:2380"], isLearner: true))
                 == .tooManyLearners)
         // Three started members are a majority for at most two unstarted ones.
         let unstarted = three.map { member($0) } + [member(4, isStarted: false)]
-        #expect(refusal(view(unstarted), new) == nil)
+        #expect(rejection(view(unstarted), new) == nil)
         #expect(
-            refusal(view(unstarted + [member(5, isStarted: false)]), new)
+            rejection(view(unstarted + [member(5, isStarted: false)]), new)
                 == .notEnoughStartedMembers)
-        #expect(refusal(view([member(1)]), new) == nil)
+        #expect(rejection(view([member(1)]), new) == nil)
     }
 
     @Test("a change needs a quorum of the new voters that is active and up to date")
     func newQuorum() {
         let all = three.map { member($0) }
         let growing = all + [member(4, .learner)]
-        #expect(refusal(view(growing, down: [3]), .promote(id: 4)) == nil)
-        #expect(refusal(view(growing, down: [4]), .promote(id: 4)) == .learnerNotReady)
+        #expect(rejection(view(growing, down: [3]), .promote(id: 4)) == nil)
+        #expect(rejection(view(growing, down: [4]), .promote(id: 4)) == .learnerNotReady)
         #expect(
-            refusal(view(growing, down: [3], behind: [2]), .promote(id: 4)) == .unhealthyCluster)
-        #expect(refusal(view(all, behind: [3]), .remove(id: 2)) == .unhealthyCluster)
+            rejection(view(growing, down: [3], behind: [2]), .promote(id: 4)) == .unhealthyCluster)
+        #expect(rejection(view(all, behind: [3]), .remove(id: 2)) == .unhealthyCluster)
         // A staging member has no vote yet.
         #expect(
-            refusal(view(all + [member(4, .staging)], down: [3]), .remove(id: 2))
+            rejection(view(all + [member(4, .staging)], down: [3]), .remove(id: 2))
                 == .unhealthyCluster)
     }
 
     @Test("a removal must leave at least one voter and an active majority")
     func removal() throws {
-        #expect(refusal(view([member(1)]), .remove(id: 1)) == .notEnoughStartedMembers)
+        #expect(rejection(view([member(1)]), .remove(id: 1)) == .notEnoughStartedMembers)
         #expect(
-            refusal(view([member(1), member(2, .staging)]), .remove(id: 1))
+            rejection(view([member(1), member(2, .staging)]), .remove(id: 1))
                 == .notEnoughStartedMembers)
         let all = three.map { member($0) }
-        #expect(refusal(view(all, down: [3]), .remove(id: 3)) == nil)
-        #expect(refusal(view(all, down: [3]), .remove(id: 2)) == .unhealthyCluster)
+        #expect(rejection(view(all, down: [3]), .remove(id: 3)) == nil)
+        #expect(rejection(view(all, down: [3]), .remove(id: 2)) == .unhealthyCluster)
         let record = try view(all).record(after: .remove(id: 2), newID: 7)
         #expect(record.members.map(\.id) == [1, 3])
         #expect(record.removedIDs == [2, 9])
         // An unreachable staging member can always be removed.
-        #expect(refusal(view(all + [member(4, .staging)], down: [4]), .remove(id: 4)) == nil)
+        #expect(rejection(view(all + [member(4, .staging)], down: [4]), .remove(id: 4)) == nil)
     }
 }

@@ -250,8 +250,8 @@ struct Model {
             case .range(let range):
                 let newest = pending ? revision + 1 : revision
                 let target = range.revision <= 0 ? newest : range.revision
-                let answer = readRange(range, at: target)
-                parts.append("range \(answer.kvs) \(answer.more) \(answer.count)")
+                let outcome = readRange(range, at: target)
+                parts.append("range \(outcome.kvs) \(outcome.more) \(outcome.count)")
             case .put(let put):
                 write(put)
                 parts.append("put")

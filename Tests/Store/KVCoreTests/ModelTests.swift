@@ -131,7 +131,7 @@ private struct ModelRun {
         }
         #expect(member.store.revision == model.revision)
         #expect(member.store.compactedRevision == model.compacted)
-        try checkRange(member.answer, model)
+        try checkRange(member.rangeOutcome, model)
     }
 
     mutating func checkPut() {
@@ -149,7 +149,7 @@ private struct ModelRun {
     mutating func checkTxn() throws {
         let request = txn(depth: 2)
         do throws(EtcdError) {
-            try Validation.check(request, maximumOperations: 128)
+            try RequestValidation.check(request, maximumOperations: 128)
         } catch {
             let result = member.txn(request)
             #expect(result.error == error)
@@ -168,10 +168,10 @@ private struct ModelRun {
         let request = rangeRequest()
         do throws(EtcdError) {
             let expected = try model.range(request)
-            let answer = try read(request)
-            #expect(answer.versions.map(KV.init) == expected.kvs)
-            #expect(answer.more == expected.more)
-            #expect(answer.count == Int64(expected.count))
+            let outcome = try read(request)
+            #expect(outcome.versions.map(KV.init) == expected.kvs)
+            #expect(outcome.more == expected.more)
+            #expect(outcome.count == Int64(expected.count))
         } catch {
             #expect(throws: error) { try model.range(request) }
             #expect(throws: error) { try read(request) }

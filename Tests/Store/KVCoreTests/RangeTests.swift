@@ -58,7 +58,7 @@ struct RangeTests {
             }
             points += 1
             var expected: [UInt8] = []
-            try member.answer(request).encodeResponse(header, into: &expected)
+            try member.rangeOutcome(request).encodeResponse(header, into: &expected)
             #expect(bytes == expected, "\(request)")
         }
         #expect(points > 500 && points < 1_500)
@@ -76,19 +76,19 @@ struct RangeTests {
     func countAndMore() throws {
         let member = letters()
         var request = rangeRequest("a", end: "\0", limit: 2)
-        var answer = try member.answer(request)
-        #expect(answer.versions.count == 2 && answer.count == 5 && answer.more)
+        var outcome = try member.rangeOutcome(request)
+        #expect(outcome.versions.count == 2 && outcome.count == 5 && outcome.more)
         request.limit = 5
-        answer = try member.answer(request)
-        #expect(answer.versions.count == 5 && answer.count == 5 && !answer.more)
+        outcome = try member.rangeOutcome(request)
+        #expect(outcome.versions.count == 5 && outcome.count == 5 && !outcome.more)
         request.limit = 1
         request.minModRevision = 4
         request.maxModRevision = 5
-        answer = try member.answer(request)
-        #expect(answer.versions.map { KV($0).key } == ["c"] && answer.count == 5 && answer.more)
+        outcome = try member.rangeOutcome(request)
+        #expect(outcome.versions.map { KV($0).key } == ["c"] && outcome.count == 5 && outcome.more)
         request.countOnly = true
-        answer = try member.answer(request)
-        #expect(answer.versions.isEmpty && answer.count == 5 && !answer.more)
+        outcome = try member.rangeOutcome(request)
+        #expect(outcome.versions.isEmpty && outcome.count == 5 && !outcome.more)
     }
 
     @Test("without a sort order, a sort target applies only to the first limit + 1 keys")

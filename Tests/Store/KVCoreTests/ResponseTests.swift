@@ -81,11 +81,11 @@ struct ResponseTests {
         member.put("b", "y")
         var request = rangeRequest("a", end: "z", limit: 1)
         request.keysOnly = true
-        let answer = try member.answer(request)
+        let outcome = try member.rangeOutcome(request)
         var bytes: [UInt8] = []
-        answer.encodeResponse(header, into: &bytes)
+        outcome.encodeResponse(header, into: &bytes)
         #expect(fields(bytes[...]) == "1[1:11 2:12 3:3 4:13] 2[1:a 2:2 3:2 4:1] 3:1 4:2")
-        #expect(bytes.count <= answer.encodedSizeBound)
+        #expect(bytes.count <= outcome.encodedSizeBound)
     }
 
     @Test("grants, revocations and compactions have a response; failures and no-ops have none")

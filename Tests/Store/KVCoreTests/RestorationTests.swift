@@ -14,7 +14,7 @@ struct RestorationTests {
         ], removedIDs: [])
 
     /// Returns a member after random puts, deletions, leases and compactions.
-    private func furnished(seed: UInt64) -> Member {
+    private func populated(seed: UInt64) -> Member {
         var random = Seeded(seed: seed)
         let member = Member()
         member.apply(
@@ -52,7 +52,7 @@ struct RestorationTests {
         arguments: 0..<60 as Range<UInt64>,
         bumps)
     func restored(seed: UInt64, bump: UInt64) throws {
-        let member = furnished(seed: seed)
+        let member = populated(seed: seed)
         let keys = try member.range(everything)
         let leases = member.store.allLeases().map { LeaseInfo(id: $0.id, grantedSeconds: 100) }
         let past = member.store.revision
@@ -84,7 +84,7 @@ struct RestorationTests {
         "importing the changes one by one gives the same keys", arguments: 0..<60 as Range<UInt64>,
         bumps)
     func imported(seed: UInt64, bump: UInt64) throws {
-        let member = furnished(seed: seed)
+        let member = populated(seed: seed)
         var store = StoreImport()
         for lease in member.store.allLeases() { try store.add(lease) }
         for change in member.changes {
@@ -99,7 +99,7 @@ struct RestorationTests {
                         createRevision: change.createRevision, modRevision: change.modRevision,
                         version: change.version, lease: change.lease)))
         }
-        #expect(store.releaseStrays() == 0)
+        #expect(store.detachOrphanedKeys() == 0)
         let state = try store.restored(
             from: member.store.revision, bumpingRevisionBy: bump, membership: Self.members)
         let restored = try begin(with: state)
@@ -130,7 +130,7 @@ struct RestorationTests {
     func strays() throws {
         var store = StoreImport()
         try store.put(pair(create: 2, mod: 2, version: 1, lease: 3))
-        #expect(store.releaseStrays() == 1)
+        #expect(store.detachOrphanedKeys() == 1)
         let state = try store.restored(from: 2, bumpingRevisionBy: 1, membership: Self.members)
         #expect(try begin(with: state).get("key")?.lease == 0)
     }

@@ -22,7 +22,7 @@ struct RoleGrantTests {
                 accesses.randomElement(using: &random)!, key: [start],
                 rangeEnd: ends.randomElement(using: &random)!)
             role.grant(new)
-            expected.removeAll { $0.covers(key: new.key, rangeEnd: new.rangeEnd) }
+            expected.removeAll { $0.hasRange(key: new.key, rangeEnd: new.rangeEnd) }
             expected.insert(new, at: expected.firstIndex { $0.key[0] > start } ?? expected.count)
             #expect(role.permissions == expected)
             let whole = AuthState.Role(name: [1], permissions: expected)

@@ -6,7 +6,7 @@ import Testing
 @testable import KVCore
 
 /// Returns a member with version chains, deletions, leases, members and a compaction.
-private func furnished() -> Member {
+private func populated() -> Member {
     let member = Member()
     member.apply(
         .configuration,
@@ -70,7 +70,7 @@ struct SnapshotTests {
         "a store decoded from pieces of any size equals the original, also after more changes",
         arguments: [1, 2, 3, 17, 100_000])
     func roundTrip(pieces: Int) throws {
-        let member = furnished()
+        let member = populated()
         let copy = Member(try decodeSnapshot(member.snapshot(), pieces: pieces))
         try expectEqual(member, copy)
         for each in [member, copy] {
@@ -105,7 +105,7 @@ struct SnapshotTests {
 
     @Test("the bytes do not depend on piece sizes, trimming or the tree's shape")
     func deterministic() throws {
-        let member = furnished()
+        let member = populated()
         let view = member.store.takeView()
         let bytes = encodeSnapshot(view, maxBytes: 1)
         #expect(encodeSnapshot(view, maxBytes: 1 << 20) == bytes)
@@ -129,7 +129,7 @@ struct SnapshotTests {
         }
         for id in Int64(1)...5_000 { member.grant(id) }
         let bytes = member.snapshot()
-        #expect(bytes.count > 10 * Portions().snapshotBlockBytes)
+        #expect(bytes.count > 10 * WorkLimits().snapshotBlockBytes)
         let copy = Member(try decodeSnapshot(bytes, pieces: 10_000))
         #expect(copy.snapshot() == bytes)
         #expect(copy.store.keyCount == 701 && copy.store.leaseCount == 5_000)
@@ -160,7 +160,7 @@ struct SnapshotTests {
 
     @Test("a flipped byte at any offset is an error")
     func flipped() throws {
-        let bytes = furnished().snapshot()
+        let bytes = populated().snapshot()
         for index in bytes.indices {
             for mask: UInt8 in [1, 0x80, 0xff] {
                 var damaged = bytes
@@ -172,7 +172,7 @@ struct SnapshotTests {
 
     @Test("any truncation is reported as incomplete, and trailing bytes are rejected")
     func truncated() throws {
-        let bytes = furnished().snapshot()
+        let bytes = populated().snapshot()
         for count in bytes.indices {
             #expect(throws: SnapshotError.incomplete) {
                 _ = try decodeSnapshot([UInt8](bytes[..<count]))
@@ -205,7 +205,7 @@ struct SnapshotTests {
 
     @Test("forged content with valid hashes is rejected, or re-encodes to the same bytes")
     func forged() throws {
-        let bytes = furnished().snapshot()
+        let bytes = populated().snapshot()
         var generator = Seeded(seed: 12)
         var accepted = 0
         for index in bytes.indices {

@@ -188,7 +188,7 @@ final class Member {
         apply(.leaseExpiry, LeaseExpiry(term: term ?? self.term, ids: ids).encode())
     }
 
-    func answer(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
+    func rangeOutcome(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
         try store.range(request)
     }
 

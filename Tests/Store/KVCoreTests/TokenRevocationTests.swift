@@ -10,14 +10,18 @@ struct TokenRevocationTests {
         arguments: [6, 7] as [UInt32])
     func disabling(version: UInt32) {
         let member = Member()
-        member.apply(.clusterVersion, ClusterRules(version: version, quotaBytes: 1 << 30).encode())
-        member.enableUsers()
+        member.apply(
+            .clusterVersion,
+            ClusterVersionRecord(clusterVersion: version, quotaBytes: 1 << 30).encode())
+        member.enableAuth()
         let before = member.store.auth.revision
         #expect(member.change(.disable) == nil)
         #expect(member.change(.enable) == nil)
         func put(provenAt: UInt64) -> EtcdError? {
-            member.apply(.put, encoded(putRequest("a", "1").encode), by: "root", provenAt: provenAt)
-                .error
+            member.apply(
+                .put, encoded(putRequest("a", "1").encode), by: "root", authRevision: provenAt
+            )
+            .error
         }
         #expect(put(provenAt: before) == (version == 7 ? .invalidAuthToken : nil))
         #expect(put(provenAt: member.store.auth.revision) == nil)

@@ -19,7 +19,7 @@ private func nested(
 
 private func validate(_ request: TxnRequest, _ limit: Int = 128) -> EtcdError? {
     do throws(EtcdError) {
-        try Validation.check(request, maximumOperations: limit)
+        try RequestValidation.check(request, maximumOperations: limit)
         return nil
     } catch {
         return error

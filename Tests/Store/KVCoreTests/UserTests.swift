@@ -10,9 +10,10 @@ extension Member {
     func change(_ change: AuthChange, by user: String = "root") -> EtcdError? {
         let entry = AuthEntry(
             change, tokenSecret: Array(repeating: 7, count: AuthState.tokenSecretBytes))
-        if store.rules.version < ClusterRules.versionWithUsers {
-            let rules = ClusterRules(
-                version: ClusterRules.versionWithUsers, quotaBytes: store.rules.quotaBytes)
+        if store.versionRecord.clusterVersion < ClusterVersionRecord.versionWithUsers {
+            let rules = ClusterVersionRecord(
+                clusterVersion: ClusterVersionRecord.versionWithUsers,
+                quotaBytes: store.versionRecord.quotaBytes)
             apply(.clusterVersion, rules.encode())
         }
         return apply(.auth, entry.encode(), by: user).error
@@ -20,20 +21,20 @@ extension Member {
 
     /// Applies the entry for a user's request.
     func apply(
-        _ kind: EntryKind, _ body: [UInt8], by user: String, provenAt: UInt64? = nil
+        _ kind: EntryKind, _ body: [UInt8], by user: String, authRevision: UInt64? = nil
     ) -> ApplyResult {
         apply(
             Envelope.encode(
                 kind: kind, origin: Origin(member: 1, boot: 1, sequence: index + 1),
-                authRevision: provenAt ?? store.auth.revision, user: user.raw, body: body))
+                authRevision: authRevision ?? store.auth.revision, user: user.raw, body: body))
     }
 
     func principal(_ user: String) -> Principal {
-        Principal(name: [UInt8](user.utf8), provenAt: store.auth.revision)
+        Principal(name: [UInt8](user.utf8), authRevision: store.auth.revision)
     }
 
     /// Adds the root user and enables authentication.
-    func enableUsers() {
+    func enableAuth() {
         #expect(change(.addUser(AuthState.root, passwordHash: [1])) == nil)
         #expect(change(.grantRole(AuthState.root, user: AuthState.root)) == nil)
         #expect(change(.enable) == nil)
@@ -145,7 +146,7 @@ struct UserTests {
     func snapshot() throws {
         let member = Member()
         var hashes: Set<UInt64> = [member.store.stateHash]
-        member.enableUsers()
+        member.enableAuth()
         #expect(hashes.insert(member.store.stateHash).inserted)
         member.addUser("alice", (.read, "a", "b"), (.write, "b", "\0"))
         #expect(hashes.insert(member.store.stateHash).inserted)
@@ -165,7 +166,7 @@ struct UserTests {
     @Test("with authentication enabled, a write needs a user with the matching permission")
     func writes() {
         let member = Member()
-        member.enableUsers()
+        member.enableAuth()
         member.addUser("alice", (.readWrite, "a", "b"), (.write, "w", ""), (.read, "r", ""))
         func put(_ key: String, _ prevKV: Bool = false, by user: String = "alice") -> EtcdError? {
             member.apply(.put, bytes(putRequest(key, "v", prevKV: prevKV)), by: user).error
@@ -178,7 +179,7 @@ struct UserTests {
         #expect(put("a1", by: "") == .invalidAuthToken, "an invalid token")
         #expect(put("a1", by: "bob") == .invalidAuthToken)
         #expect(put("zzz", by: "root") == nil)
-        let anonymous = member.apply(.put, bytes(putRequest("a", "v")), by: "", provenAt: 0)
+        let anonymous = member.apply(.put, bytes(putRequest("a", "v")), by: "", authRevision: 0)
         #expect(anonymous.error == .userNameEmpty)
         let deletion = bytes(deleteRequest("a", end: "b", prevKV: true))
         #expect(member.apply(.deleteRange, deletion, by: "alice").error == nil)
@@ -196,7 +197,7 @@ struct UserTests {
     @Test("a transaction needs the permissions for both branches, whichever runs")
     func transactions() {
         let member = Member()
-        member.enableUsers()
+        member.enableAuth()
         member.addUser("alice", (.readWrite, "a", "b"), (.write, "w", ""))
         func run(_ txn: TxnRequest) -> EtcdError? {
             member.apply(.txn, bytes(txn), by: "alice").error
@@ -225,7 +226,7 @@ struct UserTests {
         let member = Member()
         member.grant(1)
         member.grant(2)
-        member.enableUsers()
+        member.enableAuth()
         member.addUser("alice", (.readWrite, "a", "b"), (.readWrite, "b", "c"))
         func put(_ key: String, _ lease: Int64, by user: String) -> EtcdError? {
             member.apply(.put, bytes(putRequest(key, "v", lease: lease)), by: user).error
@@ -250,11 +251,11 @@ struct UserTests {
     @Test("changing a password or recreating a user invalidates earlier tokens")
     func proofs() {
         let member = Member()
-        member.enableUsers()
+        member.enableAuth()
         member.addUser("alice", (.readWrite, "a", ""))
         let proven = member.store.auth.revision
         func put() -> EtcdError? {
-            member.apply(.put, bytes(putRequest("a", "v")), by: "alice", provenAt: proven).error
+            member.apply(.put, bytes(putRequest("a", "v")), by: "alice", authRevision: proven).error
         }
         member.addUser("bob")
         #expect(put() == nil, "adding another user does not invalidate the token")
@@ -271,7 +272,7 @@ struct UserTests {
     func ownEntries() {
         let member = Member()
         member.grant(1)
-        member.enableUsers()
+        member.enableAuth()
         let expiry = LeaseExpiry(term: 1, ids: [1])
         #expect(member.apply(.leaseExpiry, expiry.encode()).error == nil)
         #expect(member.store.lease(1) == nil)
@@ -306,7 +307,7 @@ struct UserTests {
             }
         }
         let member = Member()
-        member.enableUsers()
+        member.enableAuth()
         member.addUser("alice")
         var grants: [[UInt8]: [Permission]] = [:]
         for number in 0..<random.below(8) {
@@ -325,7 +326,7 @@ struct UserTests {
         let granted = grants.values.flatMap(\.self)
         // Add each key's successor, so that every gap between two grants contains a key.
         let all = Self.keys + Self.keys.map { $0 + [0] } + Self.keys.map { $0 + [3] } + [[3]]
-        let rights = try #require(try member.store.rights(of: member.principal("alice")))
+        let permissions = try #require(try member.store.permissions(of: member.principal("alice")))
         for access in [Permission.Access.read, .write] {
             let allowed = all.filter { key in
                 granted.contains {
@@ -340,7 +341,7 @@ struct UserTests {
                     let wanted = all.filter { Self.holds($0, start, end) }
                     let expected = wanted.allSatisfy(allowed.contains)
                     #expect(
-                        rights.allow(access, range) == expected,
+                        permissions.allow(access, range) == expected,
                         "\(start)..<\(end) with \(granted)")
                 }
             }

@@ -7,7 +7,7 @@ import Testing
 struct WatchHistoryTests {
     @Test("a watch from a past revision replays history, then continues without gap or repetition")
     func history() {
-        let watching = Watching()
+        let watching = WatchFixture()
         for number in 1...3 { watching.put("a", "\(number)") }
         watching.put("b")
         watching.watch("a", start: 3)
@@ -20,7 +20,7 @@ struct WatchHistoryTests {
 
     @Test("a watch from a future revision gets no events before it")
     func future() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", start: 4)
         for number in 1...4 { watching.put("a", "\(number)") }
         watching.catchUp()
@@ -29,7 +29,7 @@ struct WatchHistoryTests {
 
     @Test("a watch below the compacted revision is canceled, and one exactly at it is served")
     func compacted() {
-        let watching = Watching()
+        let watching = WatchFixture()
         for number in 1...4 { watching.put("a", "\(number)") }
         watching.delete("a")
         watching.member.compact(4)
@@ -45,7 +45,7 @@ struct WatchHistoryTests {
 
     @Test("a watch from the compacted revision sees a deletion at that revision")
     func deletionAtCompaction() throws {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.put("a")
         watching.delete("a")
         watching.put("b")
@@ -54,7 +54,7 @@ struct WatchHistoryTests {
         watching.watch("a", end: "\0", start: 3)
         watching.catchUp()
         #expect(watching.take().last == "1/0@4 -a#3 +b=v#4")
-        let restored = Watching()
+        let restored = WatchFixture()
         restored.member.store = try decodeSnapshot(watching.member.snapshot())
         restored.hub = WatchHub(revision: 4)
         restored.watch("a", end: "\0", start: 3)
@@ -64,7 +64,7 @@ struct WatchHistoryTests {
 
     @Test("a paused stream gets no events, and after resuming gets all missed and new ones")
     func paused() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a")
         watching.watch("x")
         watching.watch("a", stream: 2)
@@ -89,7 +89,7 @@ struct WatchHistoryTests {
 
     @Test("a stream gets a bounded number of bytes per publication, and the rest by catching up")
     func boundedFanOut() {
-        let watching = Watching()
+        let watching = WatchFixture()
         for _ in 0..<100 { watching.watch("a") }
         watching.watch("a", stream: 2)
         _ = watching.take()
@@ -120,7 +120,7 @@ struct WatchHistoryTests {
 
     @Test("revisions and streams share one fan-out budget until the owner takes the deliveries")
     func boundedUntilTaken() {
-        let watching = Watching()
+        let watching = WatchFixture()
         let value = String(repeating: "v", count: 1 << 19)
         for stream in 1...100 as ClosedRange<UInt64> { watching.watch("a", stream: stream) }
         _ = watching.take()
@@ -147,7 +147,7 @@ struct WatchHistoryTests {
 
     @Test("a paused watcher that a compaction overtakes is canceled when its stream resumes")
     func compactedWhilePaused() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a")
         watching.hub.pause(stream: 1)
         for number in 1...5 { watching.put("a", "\(number)") }
@@ -161,7 +161,7 @@ struct WatchHistoryTests {
 
     @Test("catching up in small batches never splits a revision", arguments: [1, 60, 200])
     func batches(maxBytes: Int) {
-        let watching = Watching()
+        let watching = WatchFixture()
         for number in 0..<50 {
             watching.member.txn(
                 txnRequest(then: (0...(number % 3)).map { .put(putRequest("k\($0)", "\(number)")) })
@@ -195,7 +195,7 @@ struct WatchHistoryTests {
 
     @Test("after the store is replaced, every watch resumes at its position")
     func replacedStore() throws {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a")
         watching.watch("a", start: 9)
         watching.put("a", "1")
@@ -217,7 +217,7 @@ struct WatchHistoryTests {
 
     @Test("a narrow watch that is far behind finds its changes without scanning the history")
     func narrow() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.member.put("a", "1")
         for number in 0..<20_000 { watching.member.put("other/\(number % 5_000)") }
         watching.member.delete("a")
@@ -241,7 +241,7 @@ struct WatchHistoryTests {
 
     @Test("a narrow watch makes progress even if others have nearly used up the round's budget")
     func leftovers() {
-        let watching = Watching()
+        let watching = WatchFixture()
         for number in 0..<30_000 { watching.member.put("other/\(number % 5_000)") }
         watching.member.put("a", "1")
         watching.publish()

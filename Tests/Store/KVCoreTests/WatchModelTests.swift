@@ -19,7 +19,7 @@ struct WatchModelTests {
         arguments: 0..<12)
     func randomLoad(seed: Int) {
         var generator = Seeded(seed: UInt64(seed) &+ 100)
-        let watching = Watching()
+        let watching = WatchFixture()
         var interests: [String: Interest] = [:]
         func drain() {
             for delivery in watching.deliveries {

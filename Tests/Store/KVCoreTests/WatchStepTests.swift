@@ -7,7 +7,7 @@ import Testing
 struct WatchStepTests {
     private static let keys = (10..<30).map { "k\($0)" }
 
-    private func putAll(_ watching: Watching) {
+    private func putAll(_ watching: WatchFixture) {
         watching.member.txn(txnRequest(then: Self.keys.map { .put(putRequest($0, "v")) }))
     }
 
@@ -15,14 +15,14 @@ struct WatchStepTests {
         Self.keys.map { "+\($0)=v#\(revision)" }.joined(separator: " ")
     }
 
-    private func step(_ watching: Watching) -> WatchHub.CatchUpResult {
+    private func step(_ watching: WatchFixture) -> WatchHub.CatchUpResult {
         watching.hub.catchUp(
             store: watching.member.store, maxBytes: 1 << 20, into: &watching.deliveries)
     }
 
     /// A watcher that has replayed 3 of the 20 changes of revision 2.
-    private func suspended() -> Watching {
-        let watching = Watching { $0.changes = 3 }
+    private func suspended() -> WatchFixture {
+        let watching = WatchFixture { $0.changes = 3 }
         putAll(watching)
         watching.publish()
         watching.watch("k", end: "l", start: 2)
@@ -64,7 +64,7 @@ struct WatchStepTests {
 
     @Test("revisions are matched in steps, also for watchers that join meanwhile")
     func manyChanges() {
-        let watching = Watching { $0.visits = 8 }
+        let watching = WatchFixture { $0.visits = 8 }
         watching.watch("k", end: "l")
         putAll(watching)
         putAll(watching)
@@ -80,8 +80,8 @@ struct WatchStepTests {
     }
 
     /// Returns a hub in which six streams watch one key, after `steps` steps of publishing a put.
-    private func fannedOut(steps: Int) -> Watching {
-        let watching = Watching { $0.visits = 2 }
+    private func fannedOut(steps: Int) -> WatchFixture {
+        let watching = WatchFixture { $0.visits = 2 }
         for stream in 1...6 as ClosedRange<UInt64> { watching.watch("k", stream: stream) }
         _ = watching.take()
         watching.member.put("k")
@@ -135,7 +135,7 @@ struct WatchStepTests {
 
     @Test("a progress round notifies each remaining watcher once", arguments: 0..<8)
     func progressRound(canceled: Int64) {
-        let watching = Watching { $0.visits = 3 }
+        let watching = WatchFixture { $0.visits = 3 }
         for _ in 0..<8 { watching.watch("k", progressNotify: true) }
         _ = watching.take()
         watching.hub.notifyProgress(into: &watching.deliveries)
@@ -148,7 +148,7 @@ struct WatchStepTests {
 
     @Test("watchers fall back to catching up once the event budget is used up")
     func matchLimit() {
-        let watching = Watching { $0.fanOutEvents = 30 }
+        let watching = WatchFixture { $0.fanOutEvents = 30 }
         for stream in 1...3 as ClosedRange<UInt64> { watching.watch("k", end: "l", stream: stream) }
         _ = watching.take()
         putAll(watching)
@@ -161,7 +161,7 @@ struct WatchStepTests {
 
     @Test("a large message is encoded without copying most of its events")
     func pieces() throws {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("k", end: "l")
         let value = String(repeating: "v", count: 10_000)
         watching.member.txn(txnRequest(then: Self.keys.map { .put(putRequest($0, value)) }))
@@ -171,7 +171,7 @@ struct WatchStepTests {
         let (cut, whole) = (
             delivery.encode(header, headBytes: 1), delivery.encode(header, headBytes: 1 << 20)
         )
-        #expect(cut.rest.count == 3 && WatchResponse.isNews(cut.head))
+        #expect(cut.rest.count == 3 && WatchResponse.hasEventsOrCancellation(cut.head))
         #expect(whole.rest.isEmpty && cut.bytes == whole.head && cut.byteCount == whole.head.count)
     }
 }

@@ -4,15 +4,15 @@ import Testing
 @testable import KVCore
 
 /// A test fixture with a member, its watch hub and the hub's deliveries.
-final class Watching {
+final class WatchFixture {
     let member = Member()
     var hub = WatchHub(revision: 1)
     var deliveries: [WatchDelivery] = []
 
-    init(_ change: (inout WatchPortions) -> Void = { _ in }) {
-        var portions = WatchPortions()
-        change(&portions)
-        hub = WatchHub(revision: 1, portions: portions)
+    init(_ change: (inout WatchWorkLimits) -> Void = { _ in }) {
+        var workLimits = WatchWorkLimits()
+        change(&workLimits)
+        hub = WatchHub(revision: 1, limits: workLimits)
     }
 
     @discardableResult

@@ -7,7 +7,7 @@ import Testing
 struct WatchRequestTests {
     @Test("the server assigns watch IDs per stream from 0, skipping those in use")
     func ids() {
-        let watching = Watching()
+        let watching = WatchFixture()
         #expect(watching.watch("a") == .created(watchID: 0))
         #expect(watching.watch("a", id: 1) == .created(watchID: 1))
         #expect(watching.watch("a") == .created(watchID: 2))
@@ -18,13 +18,13 @@ struct WatchRequestTests {
 
     @Test("a rejected create request gets a created and canceled response with ID -1 and a reason")
     func refused() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", id: 7)
         _ = watching.take()
-        #expect(watching.watch("a", id: 7) == .refused)
-        #expect(watching.watch("a", start: -1) == .refused)
-        #expect(watching.watch("b", end: "a") == .refused)
-        #expect(watching.watch("b", end: "b") == .refused)
+        #expect(watching.watch("a", id: 7) == .rejected)
+        #expect(watching.watch("a", start: -1) == .rejected)
+        #expect(watching.watch("b", end: "a") == .rejected)
+        #expect(watching.watch("b", end: "b") == .rejected)
         #expect(
             watching.take() == [
                 "1/-1@1 created canceled 'mvcc: duplicate watch ID provided on the WatchStream'",
@@ -37,7 +37,7 @@ struct WatchRequestTests {
 
     @Test("a cancel request gets one response and frees the ID, and an unknown ID is ignored")
     func cancel() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", id: 7)
         watching.hub.cancel(stream: 1, watchID: 7, into: &watching.deliveries)
         watching.hub.cancel(stream: 1, watchID: 7, into: &watching.deliveries)
@@ -49,7 +49,7 @@ struct WatchRequestTests {
 
     @Test("a closed stream gets no more events, while other streams do")
     func close() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a")
         watching.watch("a", end: "\0")
         watching.watch("a", start: 1)
@@ -64,8 +64,8 @@ struct WatchRequestTests {
 
     @Test("a closed stream is freed in steps, and gets nothing meanwhile")
     func sweep() {
-        let watching = Watching()
-        for _ in 0..<2 * watching.hub.portions.sweptWatchers { watching.watch("a") }
+        let watching = WatchFixture()
+        for _ in 0..<2 * watching.hub.limits.sweptWatchers { watching.watch("a") }
         watching.watch("a", start: 1)
         watching.watch("a", stream: 2)
         _ = watching.take()
@@ -84,7 +84,7 @@ struct WatchRequestTests {
 
     @Test("a progress request gets a response only if every watcher of the stream is synced")
     func progress() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.hub.progress(stream: 1, into: &watching.deliveries)
         watching.put("a")
         watching.watch("a")
@@ -99,7 +99,7 @@ struct WatchRequestTests {
 
     @Test("no progress notification is below a watch's start revision minus one")
     func progressAhead() {
-        let watching = Watching()
+        let watching = WatchFixture()
         func progress() -> [String] {
             _ = watching.take()
             watching.hub.progress(stream: 1, into: &watching.deliveries)
@@ -118,7 +118,7 @@ struct WatchRequestTests {
 
     @Test("progress notifications go to idle, synced watches that requested them")
     func progressNotify() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", progressNotify: true)
         watching.watch("b", progressNotify: true)
         watching.watch("c")
@@ -135,7 +135,7 @@ struct WatchRequestTests {
 struct WatchEventTests {
     @Test("an empty key is the smallest key")
     func emptyKey() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("", end: "\0")
         watching.put("a")
         #expect(watching.take().last == "1/0@2 +a=v#2")
@@ -143,7 +143,7 @@ struct WatchEventTests {
 
     @Test("key and range watches get the puts and deletions of their keys, and no others")
     func matching() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("b")
         watching.watch("a", end: "c")
         watching.watch("b", end: "\0")
@@ -162,7 +162,7 @@ struct WatchEventTests {
 
     @Test("all events of one revision are in one response, in the order of the transaction")
     func oneRevision() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", end: "z")
         watching.put("b")
         _ = watching.take()
@@ -177,7 +177,7 @@ struct WatchEventTests {
 
     @Test("filters omit puts or deletions, and nothing is sent if all events are filtered")
     func filters() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", filters: .noPut)
         watching.watch("a", filters: .noDelete)
         watching.watch("a", filters: [.noPut, .noDelete])
@@ -189,7 +189,7 @@ struct WatchEventTests {
 
     @Test("prev_kv is the previous value, and is absent for a new key or a compacted value")
     func previous() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", prevKV: true)
         watching.put("a", "1")
         watching.put("a", "2")
@@ -207,7 +207,7 @@ struct WatchEventTests {
 
     @Test("a change's event is encoded once for all watches with the same options")
     func sharedEncoding() {
-        let watching = Watching()
+        let watching = WatchFixture()
         for _ in 0..<3 { watching.watch("a") }
         watching.deliveries = []
         watching.put("a", String(repeating: "x", count: 100))
@@ -220,7 +220,7 @@ struct WatchEventTests {
 
     @Test("with fragment set, a large revision is split and all parts but the last are marked")
     func fragments() {
-        let watching = Watching { $0.fragmentBytes = 100 }
+        let watching = WatchFixture { $0.fragmentBytes = 100 }
         watching.watch("a", end: "z", fragment: true)
         watching.watch("a", end: "z")
         _ = watching.take()
@@ -238,7 +238,7 @@ struct WatchEventTests {
 
     @Test("each lease of an expiry is delivered as a revision of its own")
     func expiry() {
-        let watching = Watching()
+        let watching = WatchFixture()
         watching.watch("a", end: "z")
         for id in Int64(1)...2 {
             watching.member.grant(id)

@@ -10,7 +10,7 @@ struct BackgroundApplyTests {
     /// Three members with ten keys, whose deletion takes several election timeouts.
     private func started(seed: UInt64) throws -> (TestCluster, leader: Int) {
         var settings = TestCluster.fastSettings
-        settings.portions.inlineKeys = 5
+        settings.workLimits.inlineKeys = 5
         let cluster = try TestCluster(size: 3, seed: seed, settings: settings)
         cluster.run(microseconds: 1_500_000)
         let leader = try #require(cluster.leaderPosition)
@@ -85,7 +85,7 @@ extension BackgroundApplyTests {
     @Test("watchers that join or pause while the changes are matched get each event once")
     func watchers() throws {
         var settings = TestCluster.fastSettings
-        (settings.portions.inlineKeys, settings.portions.watches.visits) = (5, 1)
+        (settings.workLimits.inlineKeys, settings.workLimits.watches.visits) = (5, 1)
         let cluster = try TestCluster(size: 1, seed: 7, settings: settings)
         cluster.run(microseconds: 500_000)
         let keys = (0..<10).map { "k\($0)" }

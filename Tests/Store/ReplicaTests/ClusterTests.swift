@@ -147,8 +147,8 @@ struct ClusterTests {
             let reader = Int.random(in: 0..<cluster.nodes.count, using: &random)
             let get = cluster.get(put.key, on: reader)
             cluster.run(microseconds: 20_000)
-            let answer = try #require(cluster.responses[get], "seed \(seed)").get()
-            #expect(TestCluster.value(in: answer) == put.value, "seed \(seed)")
+            let response = try #require(cluster.responses[get], "seed \(seed)").get()
+            #expect(TestCluster.value(in: response) == put.value, "seed \(seed)")
         }
         let hashes = Set(cluster.nodes.map { $0.status!.stateHash })
         #expect(hashes.count == 1, "seed \(seed)")

@@ -35,9 +35,9 @@ struct DeadlineTests {
         let hasty = cluster.get("a", timeout: 1_000_000, on: follower)
         let hastier = cluster.get("a", timeout: 100_000, on: follower)
         cluster.run(microseconds: 7_000_000)
-        #expect(cluster.answeredAt[hastier] == start + 90_000)
-        #expect(cluster.answeredAt[hasty] == start + 980_000)
-        #expect(cluster.answeredAt[patient] == start + 5_000_000)
+        #expect(cluster.respondedAt[hastier] == start + 90_000)
+        #expect(cluster.respondedAt[hasty] == start + 980_000)
+        #expect(cluster.respondedAt[patient] == start + 5_000_000)
         #expect(try failure(hastier, cluster).error == .deadlineExceeded)
         #expect(try failure(hasty, cluster).error == .deadlineExceeded)
         #expect(try failure(patient, cluster).error == .noLeader)
@@ -49,7 +49,7 @@ struct DeadlineTests {
         let start = cluster.now
         let read = cluster.get("a", timeout: 3_600_000_000, on: follower)
         cluster.run(microseconds: 6_000_000)
-        #expect(cluster.answeredAt[read] == start + 5_000_000)
+        #expect(cluster.respondedAt[read] == start + 5_000_000)
         #expect(try failure(read, cluster).error == .noLeader)
     }
 
@@ -60,7 +60,7 @@ struct DeadlineTests {
         // The follower still has a leader, so the write is forwarded and lost.
         let sent = cluster.put("a", "1", timeout: 300_000, on: follower)
         cluster.run(microseconds: 3_000_000)
-        #expect(cluster.answeredAt[sent] == start + 280_000)
+        #expect(cluster.respondedAt[sent] == start + 280_000)
         #expect(try failure(sent, cluster).error == .timeout)
         let unsent = cluster.put("a", "2", timeout: 300_000, on: follower)
         cluster.run(microseconds: 1_000_000)
@@ -74,7 +74,7 @@ struct DeadlineTests {
         let start = cluster.now
         let renewal = cluster.leaseCall(.leaseKeepAlive, 7, timeout: 400_000, on: follower)
         cluster.run(microseconds: 1_000_000)
-        #expect(cluster.answeredAt[renewal] == start + 380_000)
+        #expect(cluster.respondedAt[renewal] == start + 380_000)
         #expect(try failure(renewal, cluster).error == .timeout)
     }
 

@@ -22,22 +22,22 @@ struct FirstWriteTests {
         arguments: [1, 3])
     func isRetained(size: Int) throws {
         let cluster = try TestCluster(size: size, seed: 7)
-        try #require(cluster.nodes[0].status?.rulesVersion == ClusterRules.firstVersion)
+        try #require(cluster.nodes[0].status?.clusterVersion == ClusterVersionRecord.firstVersion)
         let put = putWithReason(cluster)
         cluster.run(microseconds: 1_500_000)
         #expect(cluster.succeeded(put))
-        #expect(cluster.nodes.allSatisfy { $0.status!.keptBytes > 0 })
+        #expect(cluster.nodes.allSatisfy { $0.status!.changeHistoryBytes > 0 })
     }
 
     @Test("the first write proceeds if the cluster version cannot rise", arguments: [true, false])
     func withoutVersion(isAbsent: Bool) throws {
         let cluster = try TestCluster(size: 3, seed: 8) {
-            if !isAbsent, $0.identity.memberID == 3 { $0.rulesVersion = 1 }
+            if !isAbsent, $0.identity.memberID == 3 { $0.clusterVersion = 1 }
         }
         if isAbsent { cluster.crash(2) }
         let put = putWithReason(cluster)
         cluster.run(microseconds: isAbsent ? 2_500_000 : 1_500_000)
         #expect(cluster.succeeded(put))
-        #expect(cluster.nodes[0].status?.rulesVersion == ClusterRules.firstVersion)
+        #expect(cluster.nodes[0].status?.clusterVersion == ClusterVersionRecord.firstVersion)
     }
 }

@@ -32,7 +32,7 @@ struct FullDiskTests {
         }
     }
 
-    private func refusal(_ cluster: TestCluster, _ request: RequestID) -> RequestFailure? {
+    private func rejection(_ cluster: TestCluster, _ request: RequestID) -> RequestFailure? {
         guard case .failure(let failure)? = cluster.responses[request] else { return nil }
         return failure
     }
@@ -43,7 +43,7 @@ struct FullDiskTests {
         fill(cluster, [leader])
         let requests = put(200, to: cluster, on: leader)
         cluster.run(microseconds: 6_000_000)
-        #expect(cluster.nodes[leader].shortages.count == 1)
+        #expect(cluster.nodes[leader].diskFullReports.count == 1)
         #expect(cluster.leaderPosition != leader)
         let successor = try #require(cluster.leaderPosition)
         #expect(cluster.nodes.allSatisfy { $0.isRunning })
@@ -52,7 +52,7 @@ struct FullDiskTests {
         let firstRefused = requests.firstIndex { !cluster.succeeded($0) } ?? requests.count
         #expect(firstRefused > 60)
         for request in requests[firstRefused...] {
-            let failure = try #require(refusal(cluster, request))
+            let failure = try #require(rejection(cluster, request))
             #expect([.noSpace, .timeout].contains(failure.error), "\(failure)")
             #expect(failure.error == .timeout || failure.detail.contains("free space"))
         }
@@ -60,7 +60,7 @@ struct FullDiskTests {
 
         cluster.nodes[leader].disk.capacity = .max
         cluster.run(microseconds: 6_000_000)
-        #expect(cluster.nodes[leader].shortages.map { $0 == nil } == [false, true])
+        #expect(cluster.nodes[leader].diskFullReports.map { $0 == nil } == [false, true])
         #expect(cluster.succeeded(put(1, to: cluster, on: leader)[0]))
         #expect(
             cluster.nodes[leader].status?.stateHash == cluster.nodes[successor].status?.stateHash)
@@ -76,10 +76,10 @@ struct FullDiskTests {
             _ = put(80, to: cluster, on: leader)
             cluster.run(microseconds: 10_000_000)
             let present = try #require(cluster.leaderPosition)
-            let refused = cluster.put("k0", "new", on: present)
+            let rejected = cluster.put("k0", "new", on: present)
             let read = cluster.get("k0", on: present)
             cluster.run(microseconds: 1_500_000)
-            let failure = try #require(refusal(cluster, refused))
+            let failure = try #require(rejection(cluster, rejected))
             #expect(failure.error == .noSpace)
             #expect(failure.detail.contains("log-") && failure.detail.contains("free space"))
             #expect(cluster.succeeded(read))
@@ -89,7 +89,7 @@ struct FullDiskTests {
             let later = cluster.put("k0", "new", on: try #require(cluster.leaderPosition))
             cluster.run(microseconds: 100_000)
             #expect(cluster.succeeded(later))
-            #expect(cluster.nodes.allSatisfy { $0.shortages.count == 2 && $0.isRunning })
+            #expect(cluster.nodes.allSatisfy { $0.diskFullReports.count == 2 && $0.isRunning })
         }
     }
 
@@ -142,7 +142,7 @@ struct FullDiskTests {
         }
         cluster.run(microseconds: 2_000_000)
         let node = cluster.nodes[leader]
-        #expect(node.isRunning && !node.shortages.isEmpty)
+        #expect(node.isRunning && !node.diskFullReports.isEmpty)
         let later = cluster.put("k0", "new", on: leader)
         cluster.run(microseconds: 100_000)
         #expect(cluster.succeeded(later), "\(String(describing: cluster.responses[later]))")

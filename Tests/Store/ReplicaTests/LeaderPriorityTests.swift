@@ -107,7 +107,7 @@ struct LeaderPriorityTests {
     func fullDisk() throws {
         let cluster = try cluster([0, 50, 100])
         cluster.nodes[2].disk.capacity = cluster.nodes[2].disk.usedBytes
-        while cluster.nodes[2].shortages.isEmpty {
+        while cluster.nodes[2].diskFullReports.isEmpty {
             _ = cluster.put("k", String(repeating: "v", count: 900), on: 0)
             cluster.run(microseconds: 10_000)
         }
@@ -138,7 +138,9 @@ struct LeaderPriorityTests {
     @Test("a member of an older release is sent no placement messages")
     func olderRelease() throws {
         let cluster = try TestCluster(size: 3, seed: 1) { node in
-            if node.identity.memberID == 1 { node.rulesVersion = ClusterRules.versionWithMemory }
+            if node.identity.memberID == 1 {
+                node.clusterVersion = ClusterVersionRecord.versionWithChangeHistory
+            }
             if node.identity.memberID == 3 { node.placement.leaderPriority = 100 }
         }
         var receivers: Set<Int> = []

@@ -33,8 +33,8 @@ struct LinkTests {
         cluster.run(microseconds: 50_000)
         #expect(cluster.succeeded(put))
         #expect(cluster.succeeded(get))
-        let answer = try #require(cluster.responses[renewal]).get()
-        #expect(TestCluster.integer(3, in: answer) == 60)
+        let response = try #require(cluster.responses[renewal]).get()
+        #expect(TestCluster.integer(3, in: response) == 60)
         // One write, one revision.
         #expect(cluster.nodes[leader].status!.revision == 2)
     }

@@ -54,7 +54,7 @@ struct NumberedRingTests {
             let removed = ring.remove(number)
             #expect(removed == step)
         }
-        #expect(ring.places.count < 4_096)
+        #expect(ring.slots.count < 4_096)
         ring.update(stays) { $0 -= 1 }
         #expect(ring[stays] == -2 && ring.numbers == [stays] && ring.count == 1)
         let removed = ring.remove(stays)

@@ -15,9 +15,9 @@ struct QuorumChangeTests {
         var body: [UInt8] = []
         WireWriter.appendUInt64(1, UInt64(removed + 1), to: &body)
         cluster.cut = [[silent, leader]]
-        let refused = cluster.call(.member(.remove), body, on: (leader + offset) % 3)
+        let rejected = cluster.call(.member(.remove), body, on: (leader + offset) % 3)
         cluster.run(microseconds: 2_500_000)
-        #expect(cluster.error(refused) == .unhealthyCluster)
+        #expect(cluster.error(rejected) == .unhealthyCluster)
         let put = cluster.put("a", "1", on: leader)
         cluster.run(microseconds: 100_000)
         #expect(cluster.succeeded(put))

@@ -13,7 +13,7 @@ struct SchedulingTests {
     ) throws -> (TestCluster, leader: Int) {
         var settings = TestCluster.fastSettings
         settings.snapshotEntries = .max
-        settings.portions.inlineKeys = 5
+        settings.workLimits.inlineKeys = 5
         settings.scheduling.smallRequestWork = 20
         settings.scheduling.writeWindowWork = 25
         configure(&settings)

@@ -82,8 +82,8 @@ struct SuccessionTests {
         cluster.deliver(.transferLeadership(to: MemberID(target + 1)), to: former)
         cluster.run(microseconds: 30_000)
         try #require(sequences.count == 2)
-        let refusal = PeerMessage.forwardRefused(.init(sequences: [sequences[0]], reason: nil))
-        cluster.deliver(.peerFrame(MemberID(former + 1), PeerCodec.encode(refusal)), to: follower)
+        let rejection = PeerMessage.forwardRejected(.init(sequences: [sequences[0]], reason: nil))
+        cluster.deliver(.peerFrame(MemberID(former + 1), PeerCodec.encode(rejection)), to: follower)
         cluster.run(microseconds: 200_000)
         #expect(cluster.nodes[target].status!.revision == 2)
     }

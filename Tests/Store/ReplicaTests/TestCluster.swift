@@ -24,10 +24,10 @@ final class TestCluster {
         var isMissed = false
         var leader: MemberID?
         /// The member's disk space reports, in order. Nil means that it has space again.
-        var shortages: [DiskError?] = []
+        var diskFullReports: [DiskError?] = []
         var valueChecks: ValueChecks?
         /// The highest cluster version that the member's release supports.
-        var rulesVersion = ClusterRules.newestVersion
+        var clusterVersion = ClusterVersionRecord.newestVersion
         var quotaBytes: UInt64?
         var placement = MemberPlacement()
         /// The times at which the member started transfers to a preferred member.
@@ -41,7 +41,7 @@ final class TestCluster {
         var status: MemberStatus? { running?.replica.status }
     }
 
-    private enum Happening {
+    private enum ScheduledEvent {
         case event(node: Int, boot: UInt64, ReplicaEvent)
         case gone(node: Int)
         case disk(node: Int, boot: UInt64, DiskOperation)
@@ -58,7 +58,7 @@ final class TestCluster {
     var lossPercent = 0
     /// The cut links, as the positions of sender and receiver.
     var cut: Set<[Int]> = []
-    private var queue: [(time: Microseconds, order: Int, happening: Happening)] = []
+    private var queue: [(time: Microseconds, order: Int, happening: ScheduledEvent)] = []
     private var order = 0
     var diskFreeAt: [Microseconds]
     private(set) var responses: [RequestID: Result<[UInt8], RequestFailure>] = [:]
@@ -85,7 +85,7 @@ final class TestCluster {
     /// The number of ranges that were too large to read directly.
     private(set) var largeRangeCount = 0
     /// The time of each request's response.
-    private(set) var answeredAt: [RequestID: Microseconds] = [:]
+    private(set) var respondedAt: [RequestID: Microseconds] = [:]
 
     init(
         size: Int, seed: UInt64, settings: ReplicaSettings = TestCluster.fastSettings,
@@ -173,7 +173,7 @@ final class TestCluster {
 
     private func settings(of position: Int) -> ReplicaSettings {
         var settings = settings
-        settings.supportedVersion = nodes[position].rulesVersion
+        settings.supportedVersion = nodes[position].clusterVersion
         settings.store.quotaBytes = nodes[position].quotaBytes ?? settings.store.quotaBytes
         settings.placement = nodes[position].placement
         return settings
@@ -204,24 +204,24 @@ final class TestCluster {
         var effects: [ReplicaEffect] = []
         node.running!.replica.handle(event, now: now, into: &effects)
         effectCount += effects.count
-        for effect in effects { carryOut(effect, of: position) }
+        for effect in effects { execute(effect, of: position) }
     }
 
-    private func carryOut(_ effect: ReplicaEffect, of position: Int) {
+    private func execute(_ effect: ReplicaEffect, of position: Int) {
         let node = nodes[position]
         switch effect {
         case .respond(let answers):
-            for answer in answers {
-                responses[answer.request] = .success(answer.message)
-                answeredAt[answer.request] = now
+            for response in answers {
+                responses[response.request] = .success(response.message)
+                respondedAt[response.request] = now
             }
         case .readRange(let request, let range, let view):
             largeRangeCount += 1
             responses[request] = read(range, on: view)
-            answeredAt[request] = now
+            respondedAt[request] = now
         case .fail(let request, let failure):
             responses[request] = .failure(failure)
-            answeredAt[request] = now
+            respondedAt[request] = now
         case .sendPeer(let to, let frame): send(frame, from: position, to: Int(to) - 1)
         case .peerFault(_, let fault): fatalError("a peer fault: \(fault)")
         case .disk(let operation):
@@ -242,17 +242,18 @@ final class TestCluster {
                 .stream(from: position, to: Int(to) - 1, boot: node.boot, file: file, term: term),
                 at: now + streamMicroseconds)
         case .leaderChanged(let leader, _): node.leader = leader
-        case .membersChanged, .doubtChanged, .audit, .diskStalled: break
-        case .checkAgain(let request):
+        case .membersChanged, .corruptionAlarmChanged, .audit, .diskStalled: break
+        case .revalidate(let request):
             schedule(.event(node: position, boot: node.boot, .requests([request])), at: now)
         case .validate(let request):
             // Every value passes.
-            let valid = request.validated(byRules: node.running!.replica.storedRules().revision)
+            let valid = request.validated(
+                byRules: node.running!.replica.storedValidationRules().revision)
             schedule(.event(node: position, boot: node.boot, .requests([valid])), at: now)
         case .compacting(let compaction): compactions.append(compaction)
         case .transferringToPreferred: node.preferredTransfers.append(now)
         case .peerTooOld(let peer): node.tooOld.append(peer)
-        case .roomChanged(let shortage): node.shortages.append(shortage)
+        case .diskSpaceChanged(let shortage): node.diskFullReports.append(shortage)
         case .stop(let failure): node.stopped = failure
         }
     }
@@ -286,7 +287,7 @@ final class TestCluster {
             at: now + .random(in: 100...Self.longestDelayMicroseconds, using: &random))
     }
 
-    private func schedule(_ happening: Happening, at time: Microseconds) {
+    private func schedule(_ happening: ScheduledEvent, at time: Microseconds) {
         order += 1
         var place = queue.count
         while place > 0, queue[place - 1].time > time { place -= 1 }
@@ -316,7 +317,7 @@ final class TestCluster {
         now = end
     }
 
-    private func happen(_ happening: Happening) {
+    private func happen(_ happening: ScheduledEvent) {
         switch happening {
         case .event(let position, let boot, let event):
             if nodes[position].boot == boot { deliver(event, to: position) }

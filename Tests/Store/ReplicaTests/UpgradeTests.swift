@@ -18,40 +18,48 @@ struct UpgradeTests {
     }
 
     private func upgrade(
-        _ position: Int, of cluster: TestCluster, to version: UInt32 = ClusterRules.newestVersion
+        _ position: Int, of cluster: TestCluster,
+        to version: UInt32 = ClusterVersionRecord.newestVersion
     ) throws {
         cluster.crash(position)
-        cluster.nodes[position].rulesVersion = version
+        cluster.nodes[position].clusterVersion = version
         try cluster.start(position)
         cluster.run(microseconds: 3_000_000)
     }
 
     @Test("the cluster version rises only when the last member is upgraded")
     func lastMember() throws {
-        let cluster = try cluster(seed: 3) { $0.rulesVersion = 1 }
+        let cluster = try cluster(seed: 3) { $0.clusterVersion = 1 }
         for position in 0..<3 {
-            #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == 1 })
+            #expect(cluster.nodes.allSatisfy { $0.status?.clusterVersion == 1 })
             try upgrade(position, of: cluster)
         }
-        #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == ClusterRules.newestVersion })
+        #expect(
+            cluster.nodes.allSatisfy {
+                $0.status?.clusterVersion == ClusterVersionRecord.newestVersion
+            })
     }
 
     @Test(
         "one member of an older cluster version holds the cluster at that version",
-        arguments: ClusterRules.versionWithRules..<ClusterRules.newestVersion)
+        arguments: ClusterVersionRecord
+            .versionWithReplicatedQuota..<ClusterVersionRecord.newestVersion)
     func oneOlderMember(version: UInt32) throws {
         let cluster = try cluster(seed: 3) {
-            if $0.identity.memberID == 2 { $0.rulesVersion = version }
+            if $0.identity.memberID == 2 { $0.clusterVersion = version }
         }
-        #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == version })
+        #expect(cluster.nodes.allSatisfy { $0.status?.clusterVersion == version })
         try upgrade(1, of: cluster)
-        #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == ClusterRules.newestVersion })
+        #expect(
+            cluster.nodes.allSatisfy {
+                $0.status?.clusterVersion == ClusterVersionRecord.newestVersion
+            })
     }
 
     @Test("a validation rule that an older member cannot read waits for its upgrade")
     func extendedRule() throws {
         let cluster = try cluster(seed: 3) {
-            if $0.identity.memberID == 2 { $0.rulesVersion = 5 }
+            if $0.identity.memberID == 2 { $0.clusterVersion = 5 }
             $0.valueChecks = ValueChecks(
                 applies: { _ in false }, revision: { 1 },
                 isExtendedRule: { $0.elementsEqual("env".utf8) })
@@ -72,18 +80,21 @@ struct UpgradeTests {
 
     @Test("the cluster version does not rise while a member is down")
     func absentMember() throws {
-        let cluster = try cluster(seed: 4) { $0.rulesVersion = 1 }
+        let cluster = try cluster(seed: 4) { $0.clusterVersion = 1 }
         cluster.crash(2)
         for position in 0..<2 { try upgrade(position, of: cluster) }
-        #expect(cluster.nodes[0].status?.rulesVersion == 1)
+        #expect(cluster.nodes[0].status?.clusterVersion == 1)
         try upgrade(2, of: cluster)
-        #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == ClusterRules.newestVersion })
+        #expect(
+            cluster.nodes.allSatisfy {
+                $0.status?.clusterVersion == ClusterVersionRecord.newestVersion
+            })
     }
 
     @Test("a member downgraded below the cluster version is reported as too old and does no harm")
     func tooLate() throws {
         let cluster = try cluster(seed: 5) { _ in }
-        #expect(cluster.nodes[0].status?.rulesVersion == ClusterRules.newestVersion)
+        #expect(cluster.nodes[0].status?.clusterVersion == ClusterVersionRecord.newestVersion)
         try upgrade(1, of: cluster, to: 1)
         #expect(cluster.nodes[0].tooOld == [2])
         #expect(cluster.nodes[2].tooOld == [2])
@@ -165,9 +176,9 @@ struct UpgradeTests {
         let put = cluster.put("k", "v", on: 1 - leader)
         #expect(sequences.count == 1)
         func refuse(in term: Term) {
-            let refusal = PeerMessage.ForwardRefusal(
-                sequences: sequences, reason: .init(term: term, hasNoRoom: true))
-            let frame = PeerCodec.encode(.forwardRefused(refusal))
+            let rejection = PeerMessage.ForwardRejection(
+                sequences: sequences, reason: .init(term: term, isDiskFull: true))
+            let frame = PeerCodec.encode(.forwardRejected(rejection))
             cluster.deliver(.peerFrame(MemberID(leader + 1), frame), to: 1 - leader)
         }
         refuse(in: term - 1)

@@ -7,7 +7,7 @@ import Testing
 @testable import Replica
 
 extension TestCluster {
-    static let root = Principal(name: AuthState.root, provenAt: .max)
+    static let root = Principal(name: AuthState.root, authRevision: .max)
 
     func run(
         _ change: AuthChange, on position: Int = 0, microseconds: Microseconds = 100_000
@@ -24,7 +24,7 @@ extension TestCluster {
 
     /// Enables authentication with the users root and alice. Alice may read and write the keys with
     /// the prefix `a`.
-    func enableUsers() throws {
+    func enableAuth() throws {
         let (alice, root) = ([UInt8]("alice".utf8), AuthState.root)
         let permission = Permission(
             .readWrite, key: [UInt8(ascii: "a")], rangeEnd: [UInt8(ascii: "b")])
@@ -35,7 +35,7 @@ extension TestCluster {
         ] { try run(change) }
     }
 
-    static let alice = Principal(name: [UInt8]("alice".utf8), provenAt: 100)
+    static let alice = Principal(name: [UInt8]("alice".utf8), authRevision: 100)
 
     func error(_ request: RequestID) -> EtcdError? {
         guard case .failure(let failure)? = responses[request] else { return nil }
@@ -50,7 +50,7 @@ struct UserTests {
         cluster.run(microseconds: 3_000_000)
         _ = cluster.put("a", "1", on: 0)
         _ = cluster.put("x", "2", on: 0)
-        try cluster.enableUsers()
+        try cluster.enableAuth()
         // Followers learn of the commit with the next heartbeat.
         cluster.run(microseconds: 200_000)
         let leader = try #require(cluster.leaderPosition)
@@ -59,10 +59,10 @@ struct UserTests {
 
     @Test("a write that is validated again keeps its caller")
     func revalidatedCaller() throws {
-        for caller in [nil, .impostor, TestCluster.alice] as [Principal?] {
+        for caller in [nil, .invalidToken, TestCluster.alice] as [Principal?] {
             let entry = Envelope.encode(
                 kind: .put, origin: Origin(member: 1, boot: 1, sequence: 1),
-                authRevision: caller?.provenAt ?? 0, user: caller?.name[...] ?? [], body: [])
+                authRevision: caller?.authRevision ?? 0, user: caller?.name[...] ?? [], body: [])
             let request = try #require(
                 ClientRequest(revalidating: Envelope(decoding: entry), id: 1))
             #expect(request.principal == caller)
@@ -83,12 +83,12 @@ struct UserTests {
         WireWriter.appendInt64(1, lease, to: &will)
         WireWriter.appendPresentBytes(2, transaction[...], to: &will)
         let setup = [
-            cluster.call(.memory(.will), will, on: 0),
+            cluster.call(.extensionRequest(.will), will, on: 0),
             cluster.put("martlet/rules/a", "json", on: 0),
         ]
         cluster.run(microseconds: 100_000)
         try #require(setup.allSatisfy(cluster.succeeded))
-        try cluster.enableUsers()
+        try cluster.enableAuth()
         cluster.principal = TestCluster.alice
         let denied = cluster.put("a1", "1", lease: lease, on: 0)
         cluster.run(microseconds: 100_000)
@@ -97,11 +97,11 @@ struct UserTests {
 
     @Test("staged values are protected before every member is upgraded", arguments: [UInt32(4), 5])
     func stagedValues(version: UInt32) throws {
-        let cluster = try TestCluster(size: 3, seed: 3) { $0.rulesVersion = version }
+        let cluster = try TestCluster(size: 3, seed: 3) { $0.clusterVersion = version }
         cluster.run(microseconds: 3_000_000)
         let staged = "martlet/rollouts/values/"
         for key in ["a", "x"] { _ = cluster.put(staged + key, "1", on: 0) }
-        try cluster.enableUsers()
+        try cluster.enableAuth()
         let reserved = Permission(.readWrite, key: Array("m".utf8), rangeEnd: Array("n".utf8))
         try cluster.run(.grantPermission(reserved, role: TestCluster.alice.name))
         cluster.principal = TestCluster.alice
@@ -120,8 +120,8 @@ struct UserTests {
             for (principal, own, foreign) in [
                 (TestCluster.root, nil, nil), (TestCluster.alice, nil, .permissionDenied),
                 (nil, .userNameEmpty, .userNameEmpty),
-                (.impostor, .invalidAuthToken, .invalidAuthToken),
-                (Principal(name: [1], provenAt: 100), .invalidAuthToken, .invalidAuthToken),
+                (.invalidToken, .invalidAuthToken, .invalidAuthToken),
+                (Principal(name: [1], authRevision: 100), .invalidAuthToken, .invalidAuthToken),
             ] as [(Principal?, EtcdError?, EtcdError?)] {
                 cluster.principal = principal
                 let calls = [
@@ -160,8 +160,8 @@ struct UserTests {
         cluster.watch("a", stream: 2, on: follower)
         cluster.run(microseconds: 100_000)
         #expect(cluster.watchMessages[1]?.count == 1)
-        let refusal = try #require(cluster.watchMessages[2]?.first)
-        #expect(String(decoding: refusal, as: UTF8.self).contains("permission denied"))
+        let rejection = try #require(cluster.watchMessages[2]?.first)
+        #expect(String(decoding: rejection, as: UTF8.self).contains("permission denied"))
         let everything = Permission(.read, key: [0], rangeEnd: [0])
         let alice = TestCluster.alice.name
         try cluster.run(.grantPermission(everything, role: alice))
@@ -264,7 +264,7 @@ struct UserTests {
     @Test("auth changes are rejected until every member supports cluster version 3")
     func olderMember() throws {
         let cluster = try TestCluster(size: 3, seed: 27) {
-            $0.rulesVersion = $0.identity.memberID == 2 ? 2 : 3
+            $0.clusterVersion = $0.identity.memberID == 2 ? 2 : 3
         }
         cluster.run(microseconds: 3_000_000)
         // The request first waits for the cluster version, which a new cluster raises shortly after
@@ -273,9 +273,9 @@ struct UserTests {
             try cluster.run(.addRole([1]), microseconds: 2_100_000)
         }
         try cluster.run(.addRole([2]))
-        #expect(cluster.nodes.allSatisfy { $0.status?.rulesVersion == 2 })
+        #expect(cluster.nodes.allSatisfy { $0.status?.clusterVersion == 2 })
         cluster.crash(1)
-        cluster.nodes[1].rulesVersion = 3
+        cluster.nodes[1].clusterVersion = 3
         try cluster.start(1)
         cluster.run(microseconds: 1_500_000)
         #expect(cluster.nodes.allSatisfy { $0.running?.replica.auth.roleNames == [[2]] })

@@ -19,7 +19,7 @@ struct RegularExpressionTests {
         return (try? JSONDecoder().decode([Case].self, from: Data(contentsOf: file))) ?? []
     }()
 
-    private func expression(_ pattern: String) throws(RegexFault) -> RegularExpression {
+    private func expression(_ pattern: String) throws(RegexError) -> RegularExpression {
         var steps = 1_000_000
         return try RegularExpression(Array(pattern.utf8), stepsLeft: &steps)
     }
@@ -29,7 +29,7 @@ struct RegularExpressionTests {
         #expect(Self.cases.count > 150)
         for one in Self.cases {
             var steps = 1_000_000
-            do throws(RegexFault) {
+            do throws(RegexError) {
                 let expression = try expression(one.pattern)
                 let text = Array(one.text.utf8)
                 let matches = try expression.allMatches(in: text, stepsLeft: &steps)
@@ -49,7 +49,7 @@ struct RegularExpressionTests {
     func steps() throws {
         for pattern in ["(a+)+$", "(a|aa)+$", "(a*)*c", "(.*)*x", "(a?){50}a{50}$"] {
             let expression = try expression(pattern)
-            func steps(_ length: Int) throws(RegexFault) -> Int {
+            func steps(_ length: Int) throws(RegexError) -> Int {
                 var left = 10_000_000
                 let text = Array(repeating: UInt8(ascii: "a"), count: length) + [0x62]
                 _ = try expression.matches(text, stepsLeft: &left)
@@ -64,7 +64,7 @@ struct RegularExpressionTests {
     func outOfSteps() throws {
         let expression = try expression("(a|b)*c")
         var steps = 100
-        #expect(throws: RegexFault.outOfSteps) {
+        #expect(throws: RegexError.outOfSteps) {
             try expression.matches(Array(repeating: 0x61, count: 10_000), stepsLeft: &steps)
         }
         #expect(steps == 0)
@@ -80,7 +80,7 @@ struct RegularExpressionTests {
             (String(repeating: "(", count: 101), "100 levels deep"),
         ])
     func bounds(pattern: String, words: String) {
-        do throws(RegexFault) {
+        do throws(RegexError) {
             _ = try expression(pattern)
             Issue.record("the pattern was accepted")
         } catch {

@@ -138,9 +138,9 @@ struct CoordinationTests {
         request.id = lease
         var message: [UInt8] = []
         request.encode(into: &message)
-        let answer = try Etcdserverpb_LeaseTimeToLiveResponse(
+        let response = try Etcdserverpb_LeaseTimeToLiveResponse(
             serializedBytes: try await client.call(.leaseTimeToLive, message))
-        #expect(answer.grantedTtl == 60)
+        #expect(response.grantedTtl == 60)
         try await expectFailure("etcdserver: requested lease not found") {
             _ = try await client.lock("other", lease: 12_345)
         }
@@ -163,9 +163,9 @@ struct CoordinationTests {
             try V3electionpb_LeaderRequest.with { $0.name = Data("e".utf8) }.serializedBytes())
         func observed() async throws -> String {
             let message = try #require(try await observer.receive())
-            let answer = try V3electionpb_LeaderResponse(serializedBytes: message)
-            #expect(answer.header.revision >= answer.kv.modRevision)
-            return String(decoding: answer.kv.value, as: UTF8.self)
+            let response = try V3electionpb_LeaderResponse(serializedBytes: message)
+            #expect(response.header.revision >= response.kv.modRevision)
+            return String(decoding: response.kv.value, as: UTF8.self)
         }
         let first = try await clients[0].campaign("e", "one", lease: try await clients[0].grant())
         #expect(try await observed() == "one")
@@ -228,7 +228,8 @@ struct CoordinationTests {
         let held = try await client.lock("job", lease: try await client.grant())
         let other = try BackgroundCommand(
             URL(fileURLWithPath: "/usr/bin/etcdctl"),
-            ["--endpoints", cluster.endpoints, "lock", "job", "echo", "done"], in: cluster.folder,
+            ["--endpoints", cluster.endpoints, "lock", "job", "echo", "done"],
+            in: cluster.directory,
             environment: ["ETCDCTL_API": "3"])
         try await eventually("it waits") { try await client.all(prefix: "job/").count == 2 }
         #expect(other.output == "")
@@ -260,10 +261,10 @@ extension RawClient {
     private func ask<Answer: Message>(
         _ method: RPCMethod, _ request: some Message, timeoutMilliseconds: Int64 = 15_000
     ) async throws -> Answer {
-        let answer = try await connection.unary(
+        let response = try await connection.unary(
             GRPCRequest(path: method.path, timeoutNanoseconds: timeoutMilliseconds * 1_000_000),
             try request.serializedBytes())
-        return try Answer(serializedBytes: answer)
+        return try Answer(serializedBytes: response)
     }
 
     fileprivate func lock(
@@ -289,8 +290,8 @@ extension RawClient {
             $0.value = Data(value.utf8)
             $0.lease = lease
         }
-        let answer: V3electionpb_CampaignResponse = try await ask(.campaign, request)
-        return answer.leader
+        let response: V3electionpb_CampaignResponse = try await ask(.campaign, request)
+        return response.leader
     }
 
     fileprivate func leader(_ name: String) async throws -> V3electionpb_LeaderResponse {

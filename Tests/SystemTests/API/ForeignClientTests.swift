@@ -132,7 +132,7 @@ struct ForeignClientTests {
                 .map { $0.split(separator: " ").last! })
         #expect(hashes.count == 1)
         #expect(try ctl("defrag").contains("Finished defragmenting"))
-        let file = cluster.folder.appendingPathComponent("snapshot").path
+        let file = cluster.directory.appendingPathComponent("snapshot").path
         try ctl("snapshot", "save", file)
         let size = try FileManager.default.attributesOfItem(atPath: file)[.size] as? Int
         // etcd's tools recognize a complete snapshot by whole sectors and a trailing SHA-256.
@@ -185,7 +185,7 @@ struct ForeignClientTests {
         let cluster = try await startedCluster()
         var message: [UInt8] = [0x0a, 4] + Array("load".utf8) + [0x12, 3] + Array("abc".utf8)
         message = [0] + [0, 0, 0, UInt8(message.count)] + message
-        let file = cluster.folder.appendingPathComponent("put.bin")
+        let file = cluster.directory.appendingPathComponent("put.bin")
         try Data(message).write(to: file)
         let result = try run(
             "h2load",

@@ -7,22 +7,22 @@ struct GatewayHTTP2Tests {
     @Test(
         "the gateway handles large bodies, flow control, errors and cancelled watches over HTTP/2")
     func gateway() async throws {
-        let authority = try TestAuthority()
-        let member = try TLSTests.Member(authority)
+        let ca = try TestCA()
+        let member = try TLSTests.Member(ca)
         try await member.wait()
         let flags = [
-            "-sN", "--http2", "--cacert", authority.certificate, "-w",
+            "-sN", "--http2", "--cacert", ca.certificate, "-w",
             " %{http_version} %{http_code}",
         ]
         func curl(_ path: String, _ more: String...) throws -> String {
             try run("curl", flags + more + [member.endpoint + path]).output
         }
         let value = String(repeating: "eHh4", count: 400_000)
-        let body = authority.path("body")
-        try authority.write(#"{"key":"YQ==","value":"\#(value)"}"#, "body")
+        let body = ca.path("body")
+        try ca.write(#"{"key":"YQ==","value":"\#(value)"}"#, "body")
         let put = try curl("/v3/kv/put", "-H", "expect: 100-continue", "-d", "@" + body)
         #expect(put.hasSuffix(" 2 200"))
-        try authority.write(#"{"key":"YQ=="}"#, "body")
+        try ca.write(#"{"key":"YQ=="}"#, "body")
         let range = try curl("/v3/kv/range", "-d", "@" + body)
         let isComplete = range.split(separator: "\"").contains(value[...])
         #expect(isComplete)
@@ -34,7 +34,7 @@ struct GatewayHTTP2Tests {
             load.contains("3 succeeded") && load.contains("(\(3 * (range.utf8.count - 6))) data"),
             "\(load)")
 
-        try authority.write(String(repeating: value, count: 4), "body")
+        try ca.write(String(repeating: value, count: 4), "body")
         let tooLarge = try curl("/v3/kv/put", "-d", "@" + body)
         #expect(tooLarge.contains("body exceeds") && tooLarge.hasSuffix(" 2 413"))
         #expect(try curl("/nowhere").hasSuffix(" 2 404"))
@@ -51,7 +51,7 @@ struct GatewayHTTP2Tests {
             URL(fileURLWithPath: "/usr/bin/env"),
             ["curl", "-d", #"{"create_request":{"key":"Yg=="}}"#, member.endpoint + "/v3/watch"]
                 + flags,
-            in: authority.folder)
+            in: ca.directory)
         try await eventually("the watch is created") { watch.output.contains("created") }
         #expect(try member.kvctl(["put", "b", "new"]).code == 0)
         try await eventually("the event arrives") { watch.output.contains("bmV3") }

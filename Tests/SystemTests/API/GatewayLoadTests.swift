@@ -93,12 +93,12 @@ struct GatewayLoadTests {
         #expect(try cluster.residentBytes(0) < before + 16 << 20)
         try await reader.channel.setOption(.autoRead, value: true).get()
         #expect(try await reader.status() == 200)
-        let answer = try await reader.body()
-        let keys = try #require(answer["kvs"] as? [GatewayClient.Object]).map {
+        let response = try await reader.body()
+        let keys = try #require(response["kvs"] as? [GatewayClient.Object]).map {
             $0["key"] as? String
         }
         #expect(keys == (1_000..<1_400).reversed().map { base64("key/\($0)") })
-        #expect(answer["count"] as? String == "400" && answer["more"] == nil)
+        #expect(response["count"] as? String == "400" && response["more"] == nil)
         await reader.close()
     }
 

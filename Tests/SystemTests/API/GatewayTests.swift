@@ -70,13 +70,13 @@ struct GatewayTests {
         async throws
     {
         let cluster = try await Self.lone()
-        let answer = try curl(
+        let response = try curl(
             cluster, "/v3/lease/keepalive", "{\"ID\":1} {\"ID\":2}", "--raw", "-i")
-        let lines = answer.split(separator: "\r\n", omittingEmptySubsequences: false)
+        let lines = response.split(separator: "\r\n", omittingEmptySubsequences: false)
         #expect(lines.first == "HTTP/1.1 200 OK")
         let body = lines.drop { !$0.isEmpty }.dropFirst()
         // Each chunk's size precedes its line.
-        #expect(body.count == 7, "\(answer)")
+        #expect(body.count == 7, "\(response)")
         #expect(Array(body)[1] == "{\"result\":{r1,\"ID\":\"1\"}}\n")
         #expect(Array(body)[3] == "{\"result\":{r1,\"ID\":\"2\"}}\n")
         #expect(Array(body)[4] == "0")
@@ -139,11 +139,11 @@ struct GatewayTests {
     ) async throws {
         let cluster = try await Self.lone()
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
-        let answer = try await client.call(path, body)
-        #expect(answer.status == status && answer.body["code"] as? Int == code, "\(answer)")
-        let text = try #require(answer.body["message"] as? String)
+        let response = try await client.call(path, body)
+        #expect(response.status == status && response.body["code"] as? Int == code, "\(response)")
+        let text = try #require(response.body["message"] as? String)
         #expect(text.hasPrefix(message), "\(text)")
-        #expect(answer.body["error"] as? String == text)
+        #expect(response.body["error"] as? String == text)
         await client.close()
     }
 
@@ -152,11 +152,11 @@ struct GatewayTests {
         let cluster = try await Self.lone()
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         let value = String(repeating: "A", count: 4 * 600_000)
-        let answer = try await client.call(
+        let response = try await client.call(
             "/v3/kv/put", "{\"key\":\"YQ==\",\"value\":\"\(value)\"}")
-        #expect(answer.status == 400)
-        #expect(answer.body["message"] as? String == "etcdserver: request is too large")
-        let detail = try #require((answer.body["details"] as? [GatewayClient.Object])?.first)
+        #expect(response.status == 400)
+        #expect(response.body["message"] as? String == "etcdserver: request is too large")
+        let detail = try #require((response.body["details"] as? [GatewayClient.Object])?.first)
         #expect(detail["@type"] as? String == "type.googleapis.com/google.rpc.DebugInfo")
         #expect(
             detail["detail"] as? String
@@ -171,9 +171,9 @@ struct GatewayTests {
         for (path, body, http, code) in [
             ("/v3/watch", "", 400, 3), ("/v3/watch", "{\"create\":{}}", 400, 3),
         ] {
-            let answer = try await client.call(path, body)
-            let error = try #require(answer.body["error"] as? GatewayClient.Object)
-            #expect(answer.status == http && error["http_code"] as? Int == http)
+            let response = try await client.call(path, body)
+            let error = try #require(response.body["error"] as? GatewayClient.Object)
+            #expect(response.status == http && error["http_code"] as? Int == http)
             #expect(error["grpc_code"] as? Int == code && error["code"] as? Int == code)
             #expect(error["http_status"] is String && error["message"] is String)
         }
@@ -201,14 +201,14 @@ struct GatewayTests {
         var canceled: GatewayClient.Object = [:]
         var refused: GatewayClient.Object = [:]
         while created.count < 3 || canceled.isEmpty || refused.isEmpty {
-            let answer = try await client.result()
-            let id = answer["watch_id"] as? String ?? ""
-            if answer["canceled"] == nil {
+            let response = try await client.result()
+            let id = response["watch_id"] as? String ?? ""
+            if response["canceled"] == nil {
                 created.append(id)
-            } else if answer["created"] == nil {
-                canceled = answer
+            } else if response["created"] == nil {
+                canceled = response
             } else {
-                refused = answer
+                refused = response
             }
         }
         #expect(created == ["7", "8", "9"])
@@ -217,9 +217,9 @@ struct GatewayTests {
         #expect(refused["watch_id"] as? String == "-1")
         // The watches continue after the request body has ended.
         _ = try await writer.put("b", "1")
-        let answer = try await client.result()
-        let event = try #require((answer["events"] as? [GatewayClient.Object])?.first)
-        #expect(answer["watch_id"] as? String == "8" && event["type"] == nil)
+        let response = try await client.result()
+        let event = try #require((response["events"] as? [GatewayClient.Object])?.first)
+        #expect(response["watch_id"] as? String == "8" && event["type"] == nil)
         #expect((event["kv"] as? GatewayClient.Object)?["value"] as? String == "MQ==")
         await client.close()
     }
@@ -266,8 +266,8 @@ struct GatewayTests {
     {
         let cluster = try await Self.lone(["--enable-grpc-gateway=false"])
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
-        let answer = try await client.call("/v3/kv/range", "{\"key\":\"YQ==\"}")
-        #expect(answer.status == 404)
-        #expect((answer.body["error"] as? String)?.hasPrefix("404 page not found") == true)
+        let response = try await client.call("/v3/kv/range", "{\"key\":\"YQ==\"}")
+        #expect(response.status == 404)
+        #expect((response.body["error"] as? String)?.hasPrefix("404 page not found") == true)
     }
 }

@@ -22,10 +22,10 @@ struct KeepAliveStreamTests {
 
     private static func expectAnswers(_ stream: GRPCClientStream, of lease: Int64) async throws {
         for _ in 0..<renewals {
-            let answer = try Etcdserverpb_LeaseKeepAliveResponse(
+            let response = try Etcdserverpb_LeaseKeepAliveResponse(
                 serializedBytes: try #require(try await stream.receive()))
-            #expect(answer.id == lease)
-            #expect(answer.ttl == seconds)
+            #expect(response.id == lease)
+            #expect(response.ttl == seconds)
         }
     }
 
@@ -79,10 +79,10 @@ struct KeepAliveStreamTests {
             var request = Etcdserverpb_LeaseKeepAliveRequest()
             request.id = id
             try await stream.send(try request.serializedBytes())
-            let answer = try Etcdserverpb_LeaseKeepAliveResponse(
+            let response = try Etcdserverpb_LeaseKeepAliveResponse(
                 serializedBytes: try #require(try await stream.receive()))
-            #expect(answer.id == id)
-            #expect(answer.ttl == seconds)
+            #expect(response.id == id)
+            #expect(response.ttl == seconds)
         }
         stream.finishSending()
         #expect(try await stream.receive() == nil)

@@ -49,9 +49,9 @@ struct LargeRevisionTests {
         let deleted = (0..<Self.keys).map(Self.key)
         var messages: [Int64: [[String]]] = [:]
         for _ in 0..<4 {
-            let answer = try await stream.answer()
-            messages[answer.watchID, default: []].append(
-                answer.events.map { String(decoding: $0.kv.key, as: UTF8.self) })
+            let response = try await stream.answer()
+            messages[response.watchID, default: []].append(
+                response.events.map { String(decoding: $0.kv.key, as: UTF8.self) })
         }
         let isRight = messages == [0: [deleted, ["k/next"]], 1: [deleted, ["k/next"]]]
         #expect(isRight)

@@ -20,11 +20,11 @@ struct ScaleTests {
         var seen: [Int64: [String]] = [:]
         var finished = 0
         while true {
-            let answer = try await stream.answer()
-            if answer.watchID == -1, answer.events.isEmpty { return seen }
-            for event in answer.events {
+            let response = try await stream.answer()
+            if response.watchID == -1, response.events.isEmpty { return seen }
+            for event in response.events {
                 let value = String(decoding: event.kv.value, as: UTF8.self)
-                seen[answer.watchID, default: []].append(value)
+                seen[response.watchID, default: []].append(value)
                 guard value == last else { continue }
                 finished += 1
                 if finished == watches { try await stream.requestProgress() }
@@ -95,8 +95,8 @@ struct ScaleTests {
             }
             for _ in leases {
                 guard let bytes = try await stream.receive() else { throw StreamEnded() }
-                let answer = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: bytes)
-                #expect(answer.ttl == Self.seconds)
+                let response = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: bytes)
+                #expect(response.ttl == Self.seconds)
             }
             // Clients renew about three times per TTL.
             try? await Task.sleep(for: .seconds(1))

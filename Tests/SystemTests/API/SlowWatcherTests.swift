@@ -43,9 +43,9 @@ struct SlowWatcherTests {
         var next = first
         var values: Set<String> = []
         while next <= last {
-            let answer = try await stream.answer()
-            try #require(!answer.canceled, "\(answer.cancelReason)")
-            for event in answer.events {
+            let response = try await stream.answer()
+            try #require(!response.canceled, "\(response.cancelReason)")
+            for event in response.events {
                 try #require(event.kv.modRevision == next)
                 #expect(event.kv.value.count == valueBytes)
                 values.insert(String(decoding: event.kv.value.prefix { $0 != 32 }, as: UTF8.self))
@@ -128,9 +128,9 @@ struct SlowWatcherTests {
         try await concurrently(0..<streams.count, width: streams.count) { [streams, last] number in
             var next = first
             while next <= last {
-                let answer = try await streams[number].answer()
-                try #require(!answer.canceled, "\(answer.cancelReason)")
-                for event in answer.events {
+                let response = try await streams[number].answer()
+                try #require(!response.canceled, "\(response.cancelReason)")
+                for event in response.events {
                     try #require(event.kv.modRevision == next)
                     next += 1
                 }
@@ -145,13 +145,13 @@ struct SlowWatcherTests {
     ) async throws {
         var next = first
         while true {
-            let answer = try await stream.answer()
-            if answer.canceled {
-                #expect(answer.compactRevision == compacted)
+            let response = try await stream.answer()
+            if response.canceled {
+                #expect(response.compactRevision == compacted)
                 #expect(next < compacted)
                 return
             }
-            for event in answer.events {
+            for event in response.events {
                 try #require(event.kv.modRevision == next)
                 next += 1
             }

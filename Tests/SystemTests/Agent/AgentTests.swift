@@ -13,7 +13,7 @@ struct AgentTests {
             [
                 "python3", PythonScript.path("web_server.py"), "\(port)", name,
                 harness.folder.appendingPathComponent("\(name).status").path,
-            ], in: harness.cluster.folder)
+            ], in: harness.cluster.directory)
     }
 
     @Test(

@@ -21,7 +21,7 @@ struct AgentZoneTests {
             try BackgroundCommand(
                 URL(fileURLWithPath: "/usr/bin/env"),
                 ["python3", PythonScript.path("web_server.py"), "\(ports[index])", name, "/none"],
-                in: harness.cluster.folder)
+                in: harness.cluster.directory)
         }
         for port in ports[..<2] {
             try await eventually("port \(port) listens") { try !get(port).isEmpty }

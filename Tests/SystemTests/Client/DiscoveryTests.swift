@@ -66,7 +66,7 @@ struct DiscoveryTests {
             try await client.put(key, value)
             return true
         } catch {
-            guard error.mayPass else { throw error }
+            guard error.isRetryable else { throw error }
             return false
         }
     }
@@ -81,7 +81,7 @@ struct DiscoveryTests {
 
         func listen(_ client: KVClient, _ copyPath: String) -> Task<Void, any Error> {
             Task {
-                for try await instances in client.instances(of: "web", copyPath: copyPath) {
+                for try await instances in client.instances(of: "web", cachePath: copyPath) {
                     lists.withLock { $0.append(instances.map(\.address)) }
                 }
             }
@@ -91,7 +91,7 @@ struct DiscoveryTests {
     @Test("instance lists follow registrations, and come from the cache file during an outage")
     func instances() async throws {
         let (cluster, client) = try await started(members: 1)
-        let copy = cluster.folder.appendingPathComponent("copy").path
+        let copy = cluster.directory.appendingPathComponent("copy").path
         let told = Told()
         let session = LeaseSession(client, ttlSeconds: 60) { client, lease in
             try await client.put("/services/web/1", "10.0.0.1:80", lease: lease)
@@ -133,7 +133,7 @@ struct DiscoveryTests {
         let balancer = ServiceBalancer("web", client)
         let running = Task { try await balancer.run() }
         defer { running.cancel() }
-        await #expect(throws: ServiceBalancer.Unserved.self) {
+        await #expect(throws: ServiceBalancer.NoInstanceAvailableError.self) {
             try await balancer.withInstance { $0.id }
         }
         for id in ["bad", "good"] { try await client.put("/services/web/\(id)", "10.0.0.1:80") }

@@ -36,7 +36,7 @@ struct LeadershipAndLastWillTests {
             ) { hold in
                 let second = Task {
                     try await client.withLeadership(of: election, value: Array("b".utf8)) { hold in
-                        (hold.revision, try await client.leader(of: election)?.valueText)
+                        (hold.fencingToken, try await client.leader(of: election)?.valueText)
                     }
                 }
                 try await eventually("the second candidate") {
@@ -44,7 +44,7 @@ struct LeadershipAndLastWillTests {
                 }
                 let leader = try await client.leader(of: election)
                 #expect(leader?.valueText == "a")
-                return (hold.revision, second)
+                return (hold.fencingToken, second)
             }
             let (token, leader) = try await second.value
             #expect(token > first && leader == "b")
@@ -70,7 +70,7 @@ struct LeadershipAndLastWillTests {
     @Test("losing the lease cancels the leader's work")
     func loss() async throws {
         try await withClient { client in
-            let error = await #expect(throws: HoldLost.self) {
+            let error = await #expect(throws: LockLostError.self) {
                 try await client.withLeadership(of: election, value: [], ttlSeconds: 3) { hold in
                     _ = try await client.leaseRevoke(hold.leaseID)
                     try await Task.sleep(for: .seconds(3_600))

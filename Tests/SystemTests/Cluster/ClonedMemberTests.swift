@@ -21,7 +21,7 @@ struct ClonedMemberTests {
             "--initial-advertise-peer-urls", "http://127.0.0.1:\(cluster.peerPorts[2])",
         ]
         return try BackgroundCommand(
-            ProcessCluster.program("kvserver"), arguments, in: cluster.folder)
+            ProcessCluster.program("kvserver"), arguments, in: cluster.directory)
     }
 
     private func copyDirectory(of cluster: ProcessCluster) throws -> String {

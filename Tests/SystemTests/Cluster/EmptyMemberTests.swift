@@ -43,7 +43,7 @@ struct EmptyMemberTests {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        let (directory, file) = (cluster.dataDirectory(2), cluster.folder.path + "/backup")
+        let (directory, file) = (cluster.dataDirectory(2), cluster.directory.path + "/backup")
         try #require(try cluster.control("snapshot", "save", file).code == 0)
         cluster.kill9(2)
         try FileManager.default.removeItem(atPath: directory)
@@ -74,7 +74,7 @@ struct EmptyMemberTests {
         arguments: [true, false])
     func overruledVariables(isCheck: Bool) throws {
         let cluster = try ProcessCluster(size: 1)
-        let file = cluster.folder.path + "/martlet.yaml"
+        let file = cluster.directory.path + "/martlet.yaml"
         try """
         data-dir: \(cluster.dataDirectory(0))
         listen-client-urls: http://127.0.0.1:\(cluster.clientPorts[0])

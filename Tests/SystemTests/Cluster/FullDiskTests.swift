@@ -75,7 +75,8 @@ struct FullDiskTests {
     func auditLines() throws {
         let cluster = try ProcessCluster(size: 1)
         let disk = try SmallDisk(cluster.dataDirectory(0), mebibytes: 1)
-        var file = RotatedFile(path: disk.directory + "/audit", maxBytes: 1 << 20, maxFullFiles: 1)
+        var file = RotatedFile(
+            path: disk.directory + "/audit", maxBytes: 1 << 20, maxRotatedFiles: 1)
         defer { file.close() }
         try file.append(Array("first\n".utf8))
         disk.fill()
@@ -118,7 +119,7 @@ struct FullDiskTests {
         #expect(try run("curl", ["-s", health]).output.contains("ALARM NOSPACE"))
         #expect(try run("curl", ["-sf", health + "?exclude=NOSPACE"]).code == 0)
         disk.fill()
-        let backup = cluster.folder.appendingPathComponent("backup").path
+        let backup = cluster.directory.appendingPathComponent("backup").path
         for command in ["save", "status"] {
             let result = try run(
                 ProcessCluster.program("kvctl").path,

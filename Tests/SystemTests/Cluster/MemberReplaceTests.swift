@@ -24,7 +24,7 @@ struct MemberReplaceTests {
             let command = try BackgroundCommand(
                 ProcessCluster.program("kvctl"),
                 ["--endpoints", cluster.endpoints, "member", "replace", "n2"] + flags,
-                in: cluster.folder)
+                in: cluster.directory)
             try await eventually(command.errors) { command.errors.contains("waiting until n2") }
             return command
         }

@@ -29,11 +29,11 @@ struct MembershipTests {
             let pair = line.split(separator: "=", maxSplits: 1).map(String.init)
             environment[pair[0]] = pair[1].trimmingCharacters(in: ["\""])
         }
-        environment["ETCD_DATA_DIR"] = cluster.folder.appendingPathComponent(name).path
+        environment["ETCD_DATA_DIR"] = cluster.directory.appendingPathComponent(name).path
         environment["ETCD_LISTEN_CLIENT_URLS"] = "http://127.0.0.1:\(clientPort)"
         environment["ETCD_LISTEN_PEER_URLS"] = "http://127.0.0.1:\(peerPort)"
         return try BackgroundCommand(
-            ProcessCluster.program("kvserver"), [], in: cluster.folder, environment: environment)
+            ProcessCluster.program("kvserver"), [], in: cluster.directory, environment: environment)
     }
 
     private func value(_ key: String, at port: Int) async throws -> String? {

@@ -36,11 +36,11 @@ struct ReleasedDataTests {
             var question = Etcdserverpb_LeaseTimeToLiveRequest()
             question.id = lease
             question.keys = true
-            let answer = try Etcdserverpb_LeaseTimeToLiveResponse(
+            let response = try Etcdserverpb_LeaseTimeToLiveResponse(
                 serializedBytes: try await client.call(
                     .leaseTimeToLive, try question.serializedBytes()))
-            #expect(answer.ttl > 0)
-            #expect(Set(answer.keys) == Set(before.kvs.filter { $0.lease == lease }.map(\.key)))
+            #expect(response.ttl > 0)
+            #expect(Set(response.keys) == Set(before.kvs.filter { $0.lease == lease }.map(\.key)))
         }
         await client.connection.close()
     }
@@ -51,9 +51,9 @@ struct ReleasedDataTests {
     func single(version: String) async throws {
         let cluster = try ProcessCluster(
             size: 1, extraArguments: ["--initial-cluster-state", "existing"])
-        try unpack("\(version)/single.tar.xz", to: cluster.folder)
+        try unpack("\(version)/single.tar.xz", to: cluster.directory)
         try FileManager.default.moveItem(
-            atPath: cluster.folder.appendingPathComponent("single").path,
+            atPath: cluster.directory.appendingPathComponent("single").path,
             toPath: cluster.dataDirectory(0))
         // The second round reads what this version wrote there.
         for _ in 0..<2 {
@@ -72,10 +72,10 @@ struct ReleasedDataTests {
         let cluster = try ProcessCluster(
             size: 3, extraArguments: ["--initial-cluster-state", "existing"],
             peerPorts: [46_011, 46_021, 46_031])
-        try unpack("\(version)/three.tar.xz", to: cluster.folder)
+        try unpack("\(version)/three.tar.xz", to: cluster.directory)
         for position in 0..<3 {
             try FileManager.default.moveItem(
-                atPath: cluster.folder.appendingPathComponent("three/n\(position + 1)").path,
+                atPath: cluster.directory.appendingPathComponent("three/n\(position + 1)").path,
                 toPath: cluster.dataDirectory(position))
         }
         for position in 0..<3 {
@@ -108,8 +108,8 @@ struct ReleasedDataTests {
             let cluster = try ProcessCluster(size: 1)
             var path = Self.folder.appendingPathComponent("\(version)/\(source)").path
             if source.hasSuffix(".tar.xz") {
-                try unpack("\(version)/\(source)", to: cluster.folder)
-                path = cluster.folder.appendingPathComponent("single").path
+                try unpack("\(version)/\(source)", to: cluster.directory)
+                path = cluster.directory.appendingPathComponent("single").path
             }
             let result = try run(
                 ProcessCluster.program("kvctl").path,
@@ -161,12 +161,12 @@ extension ReleasedDataTests {
         let cluster = try ProcessCluster(
             size: isSingle ? 1 : 3, extraArguments: Self.flags,
             peerPorts: isSingle ? nil : [23_911, 23_921, 23_931])
-        try unpack("\(version)/\(archive).tar.xz", to: cluster.folder)
+        try unpack("\(version)/\(archive).tar.xz", to: cluster.directory)
         // The second round reads what this version wrote there.
         for _ in 0..<2 {
             for position in cluster.clientPorts.indices {
                 let name = "n\(position + 1)"
-                let directory = cluster.folder.path + (isSingle ? "/single" : "/three/\(name)")
+                let directory = cluster.directory.path + (isSingle ? "/single" : "/three/\(name)")
                 try cluster.start(
                     position,
                     cluster.arguments(position) + ["--name", name, "--data-dir", directory])
@@ -184,9 +184,10 @@ extension ReleasedDataTests {
         arguments: recordedVersions, [true, false])
     func wholeRestoredState(version: String, isSnapshot: Bool) async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
-        let source = isSnapshot ? path("\(version)/single.snap") : cluster.folder.path + "/single"
+        let source =
+            isSnapshot ? path("\(version)/single.snap") : cluster.directory.path + "/single"
         if !isSnapshot {
-            try unpack("\(version)/single.tar.xz", to: cluster.folder)
+            try unpack("\(version)/single.tar.xz", to: cluster.directory)
         } else if version == "71f2882" {
             let status = try String(
                 contentsOfFile: path("\(version)/single.status.json"), encoding: .utf8)
@@ -210,8 +211,8 @@ extension ReleasedDataTests {
         arguments: ["71f2882"])
     func agent(version: String) async throws {
         let cluster = try ProcessCluster(size: 1)
-        try unpack("\(version)/agent.tar.xz", to: cluster.folder)
-        let (directory, ports) = (cluster.folder.path + "/agent", try Ports.free(2))
+        try unpack("\(version)/agent.tar.xz", to: cluster.directory)
+        let (directory, ports) = (cluster.directory.path + "/agent", try Ports.free(2))
         let agent = try BackgroundCommand(
             ProcessCluster.program("kvagent"),
             [
@@ -219,7 +220,7 @@ extension ReleasedDataTests {
                 "sample",
                 "--address", "127.0.0.1", "--http", "127.0.0.1:\(ports[0])", "--dns",
                 "127.0.0.1:\(ports[1])", "--endpoints", cluster.endpoints,
-            ], in: cluster.folder)
+            ], in: cluster.directory)
         let before = try String(
             contentsOfFile: path("\(version)/agent.before.json"), encoding: .utf8)
         try await eventually(agent.errors) {
@@ -231,8 +232,10 @@ extension ReleasedDataTests {
     @Test("an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz))
     func registrations() async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
-        for name in ["agent", "single"] { try unpack("15df691/\(name).tar.xz", to: cluster.folder) }
-        let (directory, port) = (cluster.folder.path + "/agent", try Ports.free(1)[0])
+        for name in ["agent", "single"] {
+            try unpack("15df691/\(name).tar.xz", to: cluster.directory)
+        }
+        let (directory, port) = (cluster.directory.path + "/agent", try Ports.free(1)[0])
         let agent = try BackgroundCommand(
             ProcessCluster.program("kvagent"),
             [
@@ -240,7 +243,7 @@ extension ReleasedDataTests {
                 "second", "--address", "127.0.0.1", "--http", "127.0.0.1:\(port)", "--dns", "none",
                 "--consul-api", "--endpoints", cluster.endpoints, "--user", "root:sample-root",
                 "--consul-token-file", directory + "/token", "--consul-kv-prefix", "none",
-            ], in: cluster.folder)
+            ], in: cluster.directory)
         // From the cache, while no member runs: shop-1 is drained.
         try await eventually(agent.errors) {
             let body = try ProcessCluster.probe(port, "/services/shop").body
@@ -252,7 +255,9 @@ extension ReleasedDataTests {
         #expect(registered.contains(#""shop-1""#) && registered.contains(#""shop-2""#))
         try cluster.start(
             0,
-            cluster.arguments(0) + ["--name", "n1", "--data-dir", cluster.folder.path + "/single"])
+            cluster.arguments(0) + [
+                "--name", "n1", "--data-dir", cluster.directory.path + "/single",
+            ])
         try await cluster.waitForReadiness(0)
         let user = "--user=root:sample-root"
         // The second rule is in the log, after the snapshot.

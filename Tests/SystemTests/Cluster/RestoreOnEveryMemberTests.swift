@@ -50,13 +50,13 @@ struct RestoreOnEveryMemberTests {
 
     @Test("members that use mTLS between peers form one cluster", .needs(.openssl))
     func mutualTLS() async throws {
-        let authority = try TestAuthority()
-        let pair = try authority.issue("peer")
+        let ca = try TestCA()
+        let pair = try ca.issue("peer")
         let cluster = try ProcessCluster(
             size: 3,
             extraArguments: [
                 "--peer-cert-file", pair.certificate, "--peer-key-file", pair.key,
-                "--peer-trusted-ca-file", authority.certificate, "--peer-client-cert-auth",
+                "--peer-trusted-ca-file", ca.certificate, "--peer-client-cert-auth",
             ])
         for position in 0..<3 {
             try restore(cluster, position, scheme: "https", "--wait-for-majority")
@@ -70,7 +70,7 @@ struct RestoreOnEveryMemberTests {
         try await cluster.waitUntilServing(limit: .seconds(60))
         #expect(try (0..<3).count { try hasYielded(cluster, $0) } == 2)
         #expect(try cluster.control("endpoint", "health").code == 0)
-        withExtendedLifetime(authority) {}
+        withExtendedLifetime(ca) {}
     }
 
     @Test(
@@ -141,7 +141,7 @@ struct RestoreOnEveryMemberTests {
         let cluster = try ProcessCluster(size: 3)
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        let (directory, file) = (cluster.dataDirectory(2), cluster.folder.path + "/backup")
+        let (directory, file) = (cluster.dataDirectory(2), cluster.directory.path + "/backup")
         try #require(try cluster.control("snapshot", "save", file).code == 0)
         try #require(try cluster.control("put", "k", "new").code == 0)
         cluster.kill9(2)

@@ -53,7 +53,7 @@ struct RestoreTests {
             try FileManager.default.removeItem(atPath: cluster.dataDirectory(lost))
         }
 
-        let remains = cluster.folder.appendingPathComponent("remains").path
+        let remains = cluster.directory.appendingPathComponent("remains").path
         try FileManager.default.moveItem(atPath: cluster.dataDirectory(survivor), toPath: remains)
         let before = try FileManager.default.contentsOfDirectory(atPath: remains)
         let result = try kvctl(["snapshot", "restore", remains] + flags(cluster, survivor))
@@ -96,8 +96,8 @@ struct RestoreTests {
     func etcd(version: String) async throws {
         let cluster = try ProcessCluster(size: 1)
         let archive = Repository.url("Tests/Etcd/EtcdBackupTests/Samples.tar.xz").path
-        try #require(try run("tar", ["-x", "-f", archive, "-C", cluster.folder.path]).code == 0)
-        let file = cluster.folder.appendingPathComponent("\(version).db").path
+        try #require(try run("tar", ["-x", "-f", archive, "-C", cluster.directory.path]).code == 0)
+        let file = cluster.directory.appendingPathComponent("\(version).db").path
         let restore = ["snapshot", "restore", file] + flags(cluster, 0)
         let result = try kvctl(restore + ["--without-users"])
         #expect(result.code == 0 && result.errors.contains("4 users"), "\(result.errors)")
@@ -117,8 +117,8 @@ struct RestoreTests {
     func etcdUsers(version: String) async throws {
         let cluster = try ProcessCluster(size: 1)
         let archive = Repository.url("Tests/Etcd/EtcdBackupTests/Samples.tar.xz").path
-        try #require(try run("tar", ["-x", "-f", archive, "-C", cluster.folder.path]).code == 0)
-        let file = cluster.folder.appendingPathComponent("\(version).db").path
+        try #require(try run("tar", ["-x", "-f", archive, "-C", cluster.directory.path]).code == 0)
+        let file = cluster.directory.appendingPathComponent("\(version).db").path
         let result = try kvctl(["snapshot", "restore", file] + flags(cluster, 0))
         #expect(result.code == 0, "\(result.errors)")
         try cluster.startAll()
@@ -150,7 +150,7 @@ struct RestoreTests {
         // Start only the first member, as a cluster of one.
         let own = ["--initial-cluster", "n0=http://127.0.0.1:\(cluster.peerPorts[0])"]
         let server = try BackgroundCommand(
-            ProcessCluster.program("kvserver"), cluster.arguments(0) + own, in: cluster.folder)
+            ProcessCluster.program("kvserver"), cluster.arguments(0) + own, in: cluster.directory)
         let port = cluster.clientPorts[0]
         try await eventually("it serves: \(server.errors)") {
             guard let client = try? await RawClient.connect(port: port) else { return false }
@@ -164,7 +164,7 @@ struct RestoreTests {
         #expect(running.code == 1 && running.errors.contains("process "), "\(running.errors)")
         #expect(running.errors.contains(directory) && running.errors.contains("stop it first"))
 
-        let file = cluster.folder.appendingPathComponent("state").path
+        let file = cluster.directory.appendingPathComponent("state").path
         let saved = try kvctl(["--endpoints", "127.0.0.1:\(port)", "snapshot", "save", file])
         try #require(saved.code == 0, "\(saved.errors)")
         let over = try kvctl(["snapshot", "restore", file, "--data-dir", directory])
@@ -172,7 +172,7 @@ struct RestoreTests {
             over.code == 1 && over.errors.contains("\(directory) is not empty"), "\(over.errors)")
 
         let bytes = try Data(contentsOf: URL(fileURLWithPath: file))
-        let cut = cluster.folder.appendingPathComponent("cut").path
+        let cut = cluster.directory.appendingPathComponent("cut").path
         for byteCount in [0, 10, 300, bytes.count - 10] {
             try bytes.prefix(byteCount).write(to: URL(fileURLWithPath: cut))
             let result = try kvctl(["snapshot", "restore", cut] + target)

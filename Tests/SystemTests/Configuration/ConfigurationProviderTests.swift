@@ -123,8 +123,8 @@ struct ConfigurationProviderTests {
         try await client.put("/app/db", "host: a\npassword: hidden")
         var options = KVConfigurationProvider.Options()
         options.secrets = ["db.password"]
-        options.copyPath = cluster.folder.appendingPathComponent("configuration").path
-        let path = try #require(options.copyPath)
+        options.cachePath = cluster.directory.appendingPathComponent("configuration").path
+        let path = try #require(options.cachePath)
 
         let provider = try await KVConfigurationProvider(client, prefix: "/app/", options: options)
         let following = Task { try await provider.run() }
@@ -176,7 +176,7 @@ struct ConfigurationProviderTests {
         await #expect(throws: KVClientError.self) {
             _ = try await KVConfigurationProvider(alice, prefix: "/alice/")
         }
-        let following = Task { await provider.follow(pauseAfterRefusal: .milliseconds(10)) }
+        let following = Task { await provider.follow(backoffAfterRejection: .milliseconds(10)) }
         try await eventually("the rejection is logged") {
             log.entries.contains { $0.level == .error }
         }

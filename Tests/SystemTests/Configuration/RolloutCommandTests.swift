@@ -77,9 +77,9 @@ struct RolloutCommandTests {
             #expect(started.code == 0, "\(started.errors)")
         }
         func refusal(of prefix: String) throws -> String {
-            let answer = try harness.kvctl("rollout", "promote", prefix)
-            #expect(answer.code == 1, "\(answer.output)")
-            return answer.errors
+            let response = try harness.kvctl("rollout", "promote", prefix)
+            #expect(response.code == 1, "\(response.output)")
+            return response.errors
         }
         try start("gone")
         _ = try harness.kvctl("del", "gone/a", "-m", "must never come back")

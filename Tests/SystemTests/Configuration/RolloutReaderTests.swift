@@ -15,7 +15,7 @@ struct RolloutReaderTests {
         let harness = try await KvctlHarness()
         _ = try harness.kvctl("put", "config/limit", "10")
         var options = KVConfigurationProvider.Options()
-        options.instance = try InstanceIdentity("web-1,tier=canary")
+        options.subscriber = try Subscriber("web-1,tier=canary")
         let client = KVClient(
             KVClientConfiguration(endpoints: try Endpoint.list(harness.cluster.endpoints)))
         let provider = try await KVConfigurationProvider(
@@ -34,7 +34,7 @@ struct RolloutReaderTests {
         #expect(try await config.fetchInt(forKey: "limit") == 99)
         #expect(try await ConfigReader(provider: other).fetchInt(forKey: "limit") == 10)
 
-        try await provider.refuse("99 is more than this machine has")
+        try await provider.reportFailure("99 is more than this machine has")
         try await eventually("the old value is back") { config.int(forKey: "limit") == 10 }
         let status = try harness.kvctl("rollout", "status", "config").output
         #expect(status.contains("STOPPED") && status.contains("99 is more than this machine has"))

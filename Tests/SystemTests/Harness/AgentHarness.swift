@@ -17,7 +17,7 @@ final class AgentHarness {
         try cluster.startAll()
         try await cluster.waitUntilServing()
         store = KVClient(KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints)))
-        folder = cluster.folder.appendingPathComponent("agent")
+        folder = cluster.directory.appendingPathComponent("agent")
         let ports = try Ports.free(2)
         (httpPort, dnsPort) = (ports[0], ports[1])
         for name in ["services", "templates", "ports"] {
@@ -34,7 +34,7 @@ final class AgentHarness {
                 "--config", folder.path, "--state", folder.appendingPathComponent("state").path,
                 "--node", node, "--address", "127.0.0.1", "--http", "127.0.0.1:\(httpPort)",
                 "--dns", "127.0.0.1:\(dnsPort)", "--endpoints", cluster.endpoints, "--ttl", "5s",
-            ] + arguments, in: cluster.folder)
+            ] + arguments, in: cluster.directory)
     }
 
     /// Stops the agent with SIGTERM, as systemd does, and waits for it to exit.

@@ -15,7 +15,7 @@ struct KvctlHarness {
     }
 
     /// A path in this test's temporary directory.
-    func path(_ name: String) -> String { cluster.folder.appendingPathComponent(name).path }
+    func path(_ name: String) -> String { cluster.directory.appendingPathComponent(name).path }
 
     /// Runs kvctl. Its standard input is empty unless `input` is given.
     func kvctl(
@@ -31,7 +31,7 @@ struct KvctlHarness {
         let result = try run(
             "bash", ["-euc", text],
             environment: [
-                "MARTLET_ENDPOINTS": cluster.endpoints, "DIR": cluster.folder.path,
+                "MARTLET_ENDPOINTS": cluster.endpoints, "DIR": cluster.directory.path,
                 "KVCTL": ProcessCluster.program("kvctl").path,
             ])
         #expect(result.code == 0, "\(result.errors)")
@@ -41,7 +41,7 @@ struct KvctlHarness {
     /// Starts kvctl in the background.
     func start(_ arguments: [String]) throws -> BackgroundCommand {
         try BackgroundCommand(
-            ProcessCluster.program("kvctl"), arguments, in: cluster.folder,
-            environment: ["MARTLET_ENDPOINTS": cluster.endpoints, "DIR": cluster.folder.path])
+            ProcessCluster.program("kvctl"), arguments, in: cluster.directory,
+            environment: ["MARTLET_ENDPOINTS": cluster.endpoints, "DIR": cluster.directory.path])
     }
 }

@@ -5,7 +5,7 @@ import Testing
 /// Real kvserver processes on free loopback ports, with a temporary directory that is removed on
 /// deinitialization.
 final class ProcessCluster {
-    let folder: URL
+    let directory: URL
     let clientPorts: [Int]
     let peerPorts: [Int]
     private var processes: [Process?]
@@ -39,9 +39,9 @@ final class ProcessCluster {
         size: Int, in parent: URL? = nil, extraArguments: [String] = [], launcher: [String] = [],
         peerPorts: [Int]? = nil
     ) throws {
-        folder = (parent ?? FileManager.default.temporaryDirectory)
+        directory = (parent ?? FileManager.default.temporaryDirectory)
             .appendingPathComponent("martlet-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         let ports = try Ports.free(2 * size)
         clientPorts = Array(ports[..<size])
         self.peerPorts = peerPorts ?? Array(ports[size...])
@@ -55,15 +55,15 @@ final class ProcessCluster {
             if let process, process.isRunning { kill(process.processIdentifier, SIGKILL) }
         }
         for process in processes { process?.waitUntilExit() }
-        try? FileManager.default.removeItem(at: folder)
+        try? FileManager.default.removeItem(at: directory)
     }
 
     func dataDirectory(_ position: Int) -> String {
-        folder.appendingPathComponent("n\(position)").path
+        directory.appendingPathComponent("n\(position)").path
     }
 
     func log(_ position: Int) -> String {
-        let file = folder.appendingPathComponent("n\(position).log")
+        let file = directory.appendingPathComponent("n\(position).log")
         return (try? String(contentsOf: file, encoding: .utf8)) ?? ""
     }
 
@@ -90,7 +90,7 @@ final class ProcessCluster {
         process.executableURL = URL(fileURLWithPath: command[0])
         process.arguments = Array(command.dropFirst())
         process.environment = ProcessInfo.processInfo.environment.merging(environment) { $1 }
-        let file = folder.appendingPathComponent("n\(position).log")
+        let file = directory.appendingPathComponent("n\(position).log")
         if !FileManager.default.fileExists(atPath: file.path) {
             try #require(FileManager.default.createFile(atPath: file.path, contents: nil))
         }
@@ -110,10 +110,10 @@ final class ProcessCluster {
             let deadline = ContinuousClock.now + limit
             while true {
                 if let client = try? await RawClient.connect(port: port) {
-                    let answer = try? await client.all(prefix: "no such key")
+                    let response = try? await client.all(prefix: "no such key")
                     let announced = try? await client.announcedMembers()
                     await client.connection.close()
-                    if answer != nil, announced == clientPorts.count { break }
+                    if response != nil, announced == clientPorts.count { break }
                 }
                 try #require(
                     ContinuousClock.now < deadline, "n\(position) is not serving: \(log(position))")

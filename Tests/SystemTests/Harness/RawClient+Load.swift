@@ -11,7 +11,7 @@ final class StopFlag: Sendable {
 }
 
 /// A response on a watch stream.
-typealias WatchAnswer = Etcdserverpb_WatchResponse
+typealias WatchStreamResponse = Etcdserverpb_WatchResponse
 
 extension RawClient {
     /// Puts a binary value, optionally with a lease, and returns the revision.
@@ -23,8 +23,8 @@ extension RawClient {
         request.lease = lease
         var message: [UInt8] = []
         request.encode(into: &message)
-        let answer = try await call(.put, message)
-        return try Etcdserverpb_PutResponse(serializedBytes: answer).header.revision
+        let response = try await call(.put, message)
+        return try Etcdserverpb_PutResponse(serializedBytes: response).header.revision
     }
 
     /// Sends sequential puts until `stop` is set. Returns the highest latency and the number of
@@ -49,14 +49,14 @@ extension RawClient {
         var request = LeaseGrantRequest()
         request.ttl = seconds
         request.encode(into: &message)
-        let answer = try await call(.leaseGrant, message)
-        return try Etcdserverpb_LeaseGrantResponse(serializedBytes: answer).id
+        let response = try await call(.leaseGrant, message)
+        return try Etcdserverpb_LeaseGrantResponse(serializedBytes: response).id
     }
 
     /// The number of leases in the cluster.
     func leaseCount() async throws -> Int {
-        let answer = try await call(.leaseLeases, [])
-        return try Etcdserverpb_LeaseLeasesResponse(serializedBytes: answer).leases.count
+        let response = try await call(.leaseLeases, [])
+        return try Etcdserverpb_LeaseLeasesResponse(serializedBytes: response).leases.count
     }
 
     /// Counts the keys with a prefix, with a linearizable read.
@@ -67,8 +67,8 @@ extension RawClient {
         request.countOnly = true
         var message: [UInt8] = []
         request.encode(into: &message)
-        let answer = try await call(.range, message)
-        return try Etcdserverpb_RangeResponse(serializedBytes: answer).count
+        let response = try await call(.range, message)
+        return try Etcdserverpb_RangeResponse(serializedBytes: response).count
     }
 
     /// Compacts the history below a revision.
@@ -84,8 +84,8 @@ extension RawClient {
     func hash(revision: Int64) async throws -> UInt32 {
         var request = Etcdserverpb_HashKVRequest()
         request.revision = revision
-        let answer = try await call(.hashKV, try request.serializedBytes())
-        return try Etcdserverpb_HashKVResponse(serializedBytes: answer).hash
+        let response = try await call(.hashKV, try request.serializedBytes())
+        return try Etcdserverpb_HashKVResponse(serializedBytes: response).hash
     }
 
     /// Opens a stream with `count` watches on a key or a prefix, and waits until all are created.
@@ -102,7 +102,7 @@ extension RawClient {
         var created = 0
         while created < count {
             guard let bytes = try await stream.receive() else { throw StreamEnded() }
-            if try WatchAnswer(serializedBytes: bytes).created { created += 1 }
+            if try WatchStreamResponse(serializedBytes: bytes).created { created += 1 }
         }
         return stream
     }
@@ -113,9 +113,9 @@ struct StreamEnded: Error {}
 
 extension GRPCClientStream {
     /// The next message of a watch stream.
-    func answer() async throws -> WatchAnswer {
+    func answer() async throws -> WatchStreamResponse {
         guard let bytes = try await receive() else { throw StreamEnded() }
-        return try WatchAnswer(serializedBytes: bytes)
+        return try WatchStreamResponse(serializedBytes: bytes)
     }
 
     /// Requests a progress notification, which follows every event delivered so far.

@@ -30,8 +30,8 @@ struct RawClient: Sendable {
         request.value = Array(value.utf8)[...]
         var message: [UInt8] = []
         request.encode(into: &message)
-        let answer = try await call(.put, message)
-        return (try? Etcdserverpb_PutResponse(serializedBytes: answer))?.header.revision ?? 0
+        let response = try await call(.put, message)
+        return (try? Etcdserverpb_PutResponse(serializedBytes: response))?.header.revision ?? 0
     }
 
     /// Reads all keys and values under a prefix, with a linearizable read.
@@ -41,10 +41,10 @@ struct RawClient: Sendable {
         request.rangeEnd = Self.end(ofPrefix: prefix)
         var message: [UInt8] = []
         request.encode(into: &message)
-        let answer = try Etcdserverpb_RangeResponse(
+        let response = try Etcdserverpb_RangeResponse(
             serializedBytes: try await call(.range, message))
         var found: [String: String] = [:]
-        for pair in answer.kvs {
+        for pair in response.kvs {
             found[String(decoding: pair.key, as: UTF8.self)] =
                 String(decoding: pair.value, as: UTF8.self)
         }
@@ -57,15 +57,15 @@ struct RawClient: Sendable {
         request.key = Array(key.utf8)[...]
         var message: [UInt8] = []
         request.encode(into: &message)
-        let answer = try await call(.range, message)
-        return try Etcdserverpb_RangeResponse(serializedBytes: answer).kvs.first?.version ?? 0
+        let response = try await call(.range, message)
+        return try Etcdserverpb_RangeResponse(serializedBytes: response).kvs.first?.version ?? 0
     }
 
     /// How many members have announced their client URLs.
     func announcedMembers() async throws -> Int {
-        let answer = try Etcdserverpb_MemberListResponse(
+        let response = try Etcdserverpb_MemberListResponse(
             serializedBytes: try await call(.memberList, []))
-        return answer.members.filter { !$0.clientUrls.isEmpty }.count
+        return response.members.filter { !$0.clientUrls.isEmpty }.count
     }
 
     /// The member's status.

@@ -64,7 +64,7 @@ struct GuideExamples: Sendable {
         var configuration = KVClientConfiguration(
             endpoints: try Endpoint.list(urls))
         configuration.tls = KVClientTLS(
-            authorityFile: ca, certificateFile: certificate, keyFile: key)
+            caFile: ca, certificateFile: certificate, keyFile: key)
         // [end]
         return KVClient(configuration)
     }
@@ -146,7 +146,7 @@ struct GuideExamples: Sendable {
         // [configuration]
         var options = KVConfigurationProvider.Options()
         options.secrets = ["db.password"]
-        options.copyPath = cacheFile
+        options.cachePath = cacheFile
         options.expandsDocuments = true
         let stored = try await KVConfigurationProvider(client, prefix: "/shop/", options: options)
         let config = ConfigReader(providers: [EnvironmentVariablesProvider(), stored])

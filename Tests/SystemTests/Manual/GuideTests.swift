@@ -70,7 +70,7 @@ struct GuideTests {
     @Test("the application follows its configuration")
     func configuration() async throws {
         try await twice { guide, client, cluster in
-            let file = cluster.folder.appendingPathComponent("cache").path
+            let file = cluster.directory.appendingPathComponent("cache").path
             try await client.put("/shop/http/port", "8080")
             let shop = GuideExamples.Shop.$examples.withValue(guide) {
                 Task { try await guide.configure(client, cacheFile: file) }
@@ -141,7 +141,7 @@ struct GuideTests {
 
     @Test("mTLS and password authentication", .needs(.openssl))
     func security() async throws {
-        let ca = try TestAuthority()
+        let ca = try TestCA()
         let pair = try ca.issue("me")
         let flags = [
             "--cert-file", pair.certificate, "--key-file", pair.key, "--trusted-ca-file",

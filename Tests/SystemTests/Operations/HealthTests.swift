@@ -9,10 +9,10 @@ import Testing
 @Suite("Health", .serialized)
 struct HealthTests {
     private func get(_ path: String, port: Int) throws -> (status: Int, body: String) {
-        let answer = try run(
+        let response = try run(
             "curl", ["-sS", "-m", "20", "-w", "%{http_code}", "http://127.0.0.1:\(port)\(path)"])
-        try #require(answer.code == 0, "\(answer.errors)")
-        return (try #require(Int(answer.output.suffix(3))), String(answer.output.dropLast(3)))
+        try #require(response.code == 0, "\(response.errors)")
+        return (try #require(Int(response.output.suffix(3))), String(response.output.dropLast(3)))
     }
 
     private func object(_ text: String) throws -> [String: Any] {

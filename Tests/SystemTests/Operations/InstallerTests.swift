@@ -33,7 +33,7 @@ struct InstallerTests {
             """
         let programs = ["kvserver", "kvctl"].map { ProcessCluster.program($0).path }
         let result = try run(
-            "unshare", ["-rn", "bash", "-c", script] + programs + [cluster.folder.path])
+            "unshare", ["-rn", "bash", "-c", script] + programs + [cluster.directory.path])
         #expect(result.code == 0, "\(result)")
     }
 
@@ -71,8 +71,8 @@ struct InstallerTests {
 
     @Test("a waiting member serves probes over HTTPS", .needs(.curl, .openssl))
     func secureProbes() async throws {
-        let authority = try TestAuthority()
-        let pair = try authority.issue("server")
+        let ca = try TestCA()
+        let pair = try ca.issue("server")
         let cluster = try ProcessCluster(size: 2)
         let url = "https://127.0.0.1:\(cluster.clientPorts[0])"
         try cluster.start(
@@ -85,7 +85,7 @@ struct InstallerTests {
             try run(
                 "curl",
                 [
-                    "-sm10", "-o/dev/null", "-w%{http_code}", "--cacert", authority.certificate,
+                    "-sm10", "-o/dev/null", "-w%{http_code}", "--cacert", ca.certificate,
                     url + path,
                 ]
             ).output
@@ -139,20 +139,20 @@ struct InstallerTests {
 
     @Test("a join request tolerates a round-trip time below the election timeout")
     func slowInquiry() async throws {
-        let answer = PeerJoin.Answer.founding(clusterID: 1, memberID: 2)
+        let response = PeerJoin.Response.bootstrapping(clusterID: 1, memberID: 2)
         let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { channel in
                 channel.eventLoop.scheduleTask(in: .milliseconds(2_200)) {
-                    channel.writeAndFlush(PeerFraming.frame(answer.encoded()), promise: nil)
+                    channel.writeAndFlush(PeerFraming.frame(response.encoded()), promise: nil)
                 }
                 return channel.eventLoop.makeSucceededVoidFuture()
             }.bind(host: "127.0.0.1", port: 0).get()
         let loop = SocketLoop()
-        let reply = try await JoinInquiry.ask(
+        let reply = try await JoinInquiry.send(
             Endpoint(host: "127.0.0.1", port: try #require(server.localAddress?.port)), for: [],
             by: PeerDialer(loop, timeouts: PeerTimeouts(election: .seconds(3)))
         ).get()
-        #expect(reply == .answer(answer))
+        #expect(reply == .response(response))
         try await server.close()
         try await loop.shutdownGracefully()
     }

@@ -80,8 +80,8 @@ struct InterruptedCallsTests {
     @Test("are retried, and the parent of a new data directory is synced")
     func interrupted() async throws {
         let cluster = try ProcessCluster(size: 1, extraArguments: ["--snapshot-count", "100"])
-        let source = cluster.folder.appendingPathComponent("interrupted.c").path
-        let library = cluster.folder.appendingPathComponent("interrupted.so").path
+        let source = cluster.directory.appendingPathComponent("interrupted.c").path
+        let library = cluster.directory.appendingPathComponent("interrupted.so").path
         try Self.library.write(toFile: source, atomically: true, encoding: .utf8)
         let compiled = try run("cc", ["-shared", "-fPIC", "-o", library, source])
         try #require(compiled.code == 0, "\(compiled.errors)")
@@ -102,6 +102,6 @@ struct InterruptedCallsTests {
         }
         // Confirms that the library was loaded.
         #expect(cluster.log(0).contains("synced \(cluster.dataDirectory(0))\n"))
-        #expect(cluster.log(0).contains("synced \(cluster.folder.path)\n"), "\(cluster.log(0))")
+        #expect(cluster.log(0).contains("synced \(cluster.directory.path)\n"), "\(cluster.log(0))")
     }
 }

@@ -19,9 +19,9 @@ struct MonitoringTests {
     }
 
     private func metrics(of port: Int) throws -> String {
-        let answer = try run("curl", ["-sSf", "-m", "20", "http://127.0.0.1:\(port)/metrics"])
-        try #require(answer.code == 0, "\(answer.errors)")
-        return answer.output
+        let response = try run("curl", ["-sSf", "-m", "20", "http://127.0.0.1:\(port)/metrics"])
+        try #require(response.code == 0, "\(response.errors)")
+        return response.output
     }
 
     /// The value of a series in the exposition text, or nil if it is absent.
@@ -62,14 +62,14 @@ struct MonitoringTests {
     @Test("a request's tag preserves its stream and method, and measures its latency")
     func callTag() {
         let began: UInt64 = 0xffff_ffff_f000_0000
-        let call = UnaryCallTag(StreamID(.max), .healthWatch, began: began)
+        let call = UnaryRequestTag(StreamID(.max), .healthWatch, began: began)
         #expect(call.stream == StreamID(.max))
         #expect(call.methodNumber == Int(RPCMethod.healthWatch.rawValue))
         #expect(call.ticks(until: began) == 0)
         // The low bits of the clock have wrapped around.
-        #expect(call.ticks(until: began &+ 10 * UnaryCallTag.tickNanoseconds) == 10)
+        #expect(call.ticks(until: began &+ 10 * UnaryRequestTag.tickNanoseconds) == 10)
         let later = began &+ 60_000_000_000
-        #expect(call.ticks(until: later) == 60_000_000_000 / UnaryCallTag.tickNanoseconds)
+        #expect(call.ticks(until: later) == 60_000_000_000 / UnaryRequestTag.tickNanoseconds)
     }
 
     @Test("promtool reports no problems in the metrics", .needs(.curl, .prometheus))
@@ -205,7 +205,7 @@ private final class Prometheus {
         port = try Ports.free(1)[0]
         let rules = Repository.url("monitoring/alerts.yml").path
         let targets = cluster.clientPorts.map { "'127.0.0.1:\($0)'" }.joined(separator: ", ")
-        let file = cluster.folder.appendingPathComponent("prometheus.yml")
+        let file = cluster.directory.appendingPathComponent("prometheus.yml")
         try """
         global: {scrape_interval: 1s, evaluation_interval: 1s}
         rule_files: ['\(rules)']
@@ -216,7 +216,7 @@ private final class Prometheus {
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         process.arguments = [
             program, "--config.file", file.path,
-            "--storage.tsdb.path", cluster.folder.appendingPathComponent("prometheus").path,
+            "--storage.tsdb.path", cluster.directory.appendingPathComponent("prometheus").path,
             "--web.listen-address", "127.0.0.1:\(port)", "--log.level", "error",
         ]
         try process.run()
@@ -230,14 +230,14 @@ private final class Prometheus {
 
     /// The current values of an expression. Empty while Prometheus is still starting.
     func numbers(_ expression: String) throws -> [Double] {
-        let answer = try run(
+        let response = try run(
             "curl",
             [
                 "-sS", "-m", "20", "http://127.0.0.1:\(port)/api/v1/query", "--data-urlencode",
                 "query=\(expression)",
             ])
-        guard answer.code == 0,
-            let object = try? JSONSerialization.jsonObject(with: Data(answer.output.utf8)),
+        guard response.code == 0,
+            let object = try? JSONSerialization.jsonObject(with: Data(response.output.utf8)),
             let data = (object as? [String: Any])?["data"] as? [String: Any]
         else { return [] }
         let samples = data["result"] as? [[String: Any]] ?? []

@@ -67,8 +67,8 @@ struct OverloadTests {
         let message: [UInt8] = try request.serializedBytes()
         try await concurrently(0..<30, width: 30) { _ in
             let client: RawClient = try await Self.connect(port)
-            let answer: [UInt8] = try await Self.call(.authenticate, message, by: client)
-            #expect(try !Etcdserverpb_AuthenticateResponse(serializedBytes: answer).token.isEmpty)
+            let response: [UInt8] = try await Self.call(.authenticate, message, by: client)
+            #expect(try !Etcdserverpb_AuthenticateResponse(serializedBytes: response).token.isEmpty)
             await client.connection.close()
         }
         #expect(cluster.isRunning(0))
@@ -257,7 +257,7 @@ struct OverloadTests {
         let routes: [String] = zip(ports, cluster.peerPorts).map { "\($0)=\($1)" }
         let proxy: BackgroundCommand = try BackgroundCommand(
             URL(fileURLWithPath: "/usr/bin/env"),
-            ["python3", "-B", PythonScript.path("silent_proxy.py")] + routes, in: cluster.folder,
+            ["python3", "-B", PythonScript.path("silent_proxy.py")] + routes, in: cluster.directory,
             environment: ["PYTHONPATH": Repository.url("Scripts").path])
         defer { proxy.send(SIGKILL) }
         try await eventually("the proxy: \(proxy.errors)") { proxy.output.contains("listening") }

@@ -40,8 +40,8 @@ struct ServiceManagerTests {
     @Test("a member reports when it is ready and when it stops", arguments: [true, false])
     func notify(isAbstract: Bool) async throws {
         let cluster = try ProcessCluster(size: 1)
-        let path = cluster.folder.appendingPathComponent("notify").path
-        let name = isAbstract ? "@\(cluster.folder.lastPathComponent)" : path
+        let path = cluster.directory.appendingPathComponent("notify").path
+        let name = isAbstract ? "@\(cluster.directory.lastPathComponent)" : path
         let socket = try NotifySocket(name)
         cluster.environment["NOTIFY_SOCKET"] = name
         try cluster.startAll()
@@ -56,7 +56,7 @@ struct ServiceManagerTests {
     @Test("a member reports that it is waiting for its peers")
     func waiting() async throws {
         let cluster = try ProcessCluster(size: 2)
-        let name = cluster.folder.appendingPathComponent("notify").path
+        let name = cluster.directory.appendingPathComponent("notify").path
         let socket = try NotifySocket(name)
         cluster.environment["NOTIFY_SOCKET"] = name
         try cluster.start(0)

@@ -25,7 +25,7 @@ struct StartupCheckTests {
         #expect(
             result.output.contains("n0, bootstraps a cluster with n1, n2, once all have responded"))
         #expect(result.output.contains("will be created"))
-        #expect(try contents(of: cluster.folder.path).count == 1)
+        #expect(try contents(of: cluster.directory.path).count == 1)
     }
 
     @Test("reports a running member, intact data and damaged data")
@@ -56,7 +56,8 @@ struct StartupCheckTests {
         try cluster.startAll()
         try await cluster.waitUntilServing()
         #expect(try check(cluster.arguments(0)).code == 0)
-        let second = try check(cluster.arguments(0) + ["--data-dir=\(cluster.folder.path)/other"])
+        let second = try check(
+            cluster.arguments(0) + ["--data-dir=\(cluster.directory.path)/other"])
         #expect(second.code == 1 && second.output.contains("cannot listen on"), "\(second)")
         cluster.kill9(0)
 
@@ -73,7 +74,7 @@ struct StartupCheckTests {
         let cluster = try ProcessCluster(size: 1)
         let directory = cluster.dataDirectory(0)
         // Other users may have no access to the build directory.
-        let program = cluster.folder.path + "/kvserver"
+        let program = cluster.directory.path + "/kvserver"
         try FileManager.default.copyItem(
             atPath: ProcessCluster.program("kvserver").path, toPath: program)
         try #require(mkdir(directory, 0o700) == 0 && chown(directory, 65_534, 65_534) == 0)
@@ -103,7 +104,7 @@ struct StartupCheckTests {
     @Test("finds an unknown host, a missing parent directory and a mistyped flag")
     func problems() throws {
         let cluster = try ProcessCluster(size: 1)
-        let folder = cluster.folder.path
+        let folder = cluster.directory.path
         let unknown = try check([
             "--data-dir=\(folder)/a", "--listen-client-urls=http://no..host:1",
         ])

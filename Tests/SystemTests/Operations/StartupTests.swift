@@ -64,7 +64,7 @@ struct StartupTests {
         let cluster = try ProcessCluster(size: 1)
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        let other = cluster.folder.appendingPathComponent("other").path
+        let other = cluster.directory.appendingPathComponent("other").path
         let free = try Ports.free(1)[0]
         let result = try kvserver([
             "--data-dir", other,

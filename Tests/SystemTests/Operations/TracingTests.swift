@@ -49,7 +49,7 @@ import Testing
         let cluster = try ProcessCluster(size: 1)
         // The collector rejects the first export, so that the batch must be retried.
         let (collector, port) = try await Self.collector(
-            refusals: encoding == "http/json" ? 1 : 0, in: cluster.folder)
+            refusals: encoding == "http/json" ? 1 : 0, in: cluster.directory)
         cluster.environment = [
             "OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:\(port)",
             "OTEL_EXPORTER_OTLP_PROTOCOL": encoding, "OTEL_EXPORTER_OTLP_HEADERS": "x-key=1",
@@ -92,12 +92,12 @@ import Testing
         "an HTTPS collector and the member authenticate each other with the configured files",
         .needs(.openssl, .pythonClients))
     func secured() async throws {
-        let authority = try TestAuthority()
-        let own = try authority.issue("collector")
-        let member = try authority.issue("member", hosts: "")
+        let ca = try TestCA()
+        let own = try ca.issue("collector")
+        let member = try ca.issue("member", hosts: "")
         let cluster = try ProcessCluster(size: 1)
         let (collector, port) = try await Self.collector(
-            tls: [own.certificate, own.key, authority.certificate], in: cluster.folder)
+            tls: [own.certificate, own.key, ca.certificate], in: cluster.directory)
         cluster.environment = [
             "OTEL_EXPORTER_OTLP_ENDPOINT": "https://127.0.0.1:\(port)",
             "OTEL_BSP_SCHEDULE_DELAY": "50",
@@ -116,7 +116,7 @@ import Testing
         #expect(cluster.terminate(0) == 0)
 
         cluster.environment.merge([
-            "OTEL_EXPORTER_OTLP_CERTIFICATE": authority.certificate,
+            "OTEL_EXPORTER_OTLP_CERTIFICATE": ca.certificate,
             "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE": member.certificate,
             "OTEL_EXPORTER_OTLP_CLIENT_KEY": member.key,
         ]) { $1 }
@@ -161,11 +161,11 @@ import Testing
         _ = try await client.put("quick", "v")
         let others = try [1, 2].map { try cluster.processIdentifier($0) }
         for other in others { kill(other, SIGSTOP) }
-        async let answer = client.put("slow", "secret")
+        async let response = client.put("slow", "secret")
         // Longer than the slow-request threshold of 300 ms, and shorter than the election timeout.
         try await Task.sleep(for: .milliseconds(500))
         for other in others { kill(other, SIGCONT) }
-        _ = try await answer
+        _ = try await response
         await client.connection.close()
 
         func slow() -> [String: Any]? {

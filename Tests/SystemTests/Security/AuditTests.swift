@@ -104,18 +104,18 @@ struct AuditTests {
             try? String(contentsOfFile: path, encoding: .utf8)
         }
 
-        var file = RotatedFile(path: path, maxBytes: 8, maxFullFiles: 2)
+        var file = RotatedFile(path: path, maxBytes: 8, maxRotatedFiles: 2)
         defer { file.close() }
         for number in 1...7 { try file.append(Array("l \(number)\n".utf8)) }
         #expect(content(path) == "l 7\n")
         #expect(content(path + ".1") == "l 5\nl 6\n")
         #expect(content(path + ".2") == "l 3\nl 4\n")
         #expect(content(path + ".3") == nil)
-        #expect(try file.end(maxBytes: 3) == Array(" 7\n".utf8))
+        #expect(try file.tail(maxBytes: 3) == Array(" 7\n".utf8))
 
         // An external tool such as logrotate moves the file.
         try FileManager.default.moveItem(atPath: path, toPath: path + ".old")
-        #expect(try file.end(maxBytes: 100) == Array("l 5\nl 6\n".utf8))
+        #expect(try file.tail(maxBytes: 100) == Array("l 5\nl 6\n".utf8))
         try file.append(Array("l 8\n".utf8))
         #expect(content(path) == "l 8\n")
         #expect(content(path + ".old") == "l 7\n")

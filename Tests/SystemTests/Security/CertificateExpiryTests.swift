@@ -6,16 +6,16 @@ import Testing
 struct CertificateExpiryTests {
     @Test("metrics and doctor report an expiring certificate until it is replaced")
     func renewal() async throws {
-        let authority = try TestAuthority()
-        let old = try authority.issue("old", days: -1..<2)
-        let client = try authority.issue("client").flags
+        let ca = try TestCA()
+        let old = try ca.issue("old", days: -1..<2)
+        let client = try ca.issue("client").flags
         let member = try TLSTests.Member(
-            authority, ["--trusted-ca-file", authority.certificate], certificate: old)
+            ca, ["--trusted-ca-file", ca.certificate], certificate: old)
         try await member.wait(client)
         func daysLeft(_ use: String) throws -> Double? {
             let metrics = try run(
                 "curl",
-                ["-s", "--cacert", authority.certificate, member.endpoint + "/metrics"] + client)
+                ["-s", "--cacert", ca.certificate, member.endpoint + "/metrics"] + client)
             let name = "martlet_certificate_expiration_timestamp_seconds{use=\"\(use)\"} "
             let line = metrics.output.split(separator: "\n").first { $0.hasPrefix(name) }
             guard let end = line.flatMap({ Double($0.dropFirst(name.count)) }) else { return nil }
@@ -27,7 +27,7 @@ struct CertificateExpiryTests {
             doctor.code == 1 && doctor.output.contains("its client certificate \"CN=old\""),
             "\(doctor)")
 
-        let new = try authority.issue("new", days: -1..<20)
+        let new = try ca.issue("new", days: -1..<20)
         #expect(rename(new.certificate, old.certificate) == 0 && rename(new.key, old.key) == 0)
         #expect(try daysLeft("client") == 20)
         #expect(try member.kvctl(client + ["doctor"]).output.contains("ok       tls"))

@@ -7,8 +7,8 @@ import Testing
 struct TLSClusterTests {
     private static let security = ["--peer-cert-file", "--peer-key-file", "--peer-trusted-ca-file"]
 
-    private func flags(_ authority: TestAuthority, _ pair: TestAuthority.Pair) -> [String] {
-        zip(Self.security, [pair.certificate, pair.key, authority.certificate])
+    private func flags(_ ca: TestCA, _ pair: TestCA.Pair) -> [String] {
+        zip(Self.security, [pair.certificate, pair.key, ca.certificate])
             .flatMap { [$0, $1] }
     }
 
@@ -30,19 +30,19 @@ struct TLSClusterTests {
 
     /// Whether a peer port accepts plaintext connections.
     private func admitsPlain(_ port: Int) throws -> Bool {
-        let answer = try run("curl", ["-sS", "-m", "2", "http://127.0.0.1:\(port)/"])
-        return !answer.output.contains("accepts only TLS")
+        let response = try run("curl", ["-sS", "-m", "2", "http://127.0.0.1:\(port)/"])
+        return !response.output.contains("accepts only TLS")
     }
 
     @Test(
         "a cluster that starts with TLS elects a leader, replicates, and rejects untrusted peers",
         .needs(.curl, .openssl))
     func cluster() async throws {
-        let authority = try TestAuthority()
+        let ca = try TestCA()
         let cluster = try ProcessCluster(size: 3)
         for position in 0..<3 {
-            let pair = try authority.issue("n\(position)")
-            try cluster.start(position, secured(cluster, position) + flags(authority, pair))
+            let pair = try ca.issue("n\(position)")
+            try cluster.start(position, secured(cluster, position) + flags(ca, pair))
         }
         try await cluster.waitUntilServing()
         _ = try kvctl(cluster, ["put", "a", "1"])
@@ -51,9 +51,9 @@ struct TLSClusterTests {
 
         // A member with a certificate from another CA is rejected, and both sides log the reason.
         #expect(cluster.terminate(2) == 0)
-        let other = try TestAuthority(name: "Other CA")
+        let other = try TestCA(name: "Other CA")
         let stranger = try other.issue("n2")
-        try cluster.start(2, secured(cluster, 2) + flags(authority, stranger))
+        try cluster.start(2, secured(cluster, 2) + flags(ca, stranger))
         let reason =
             "was issued by \"CN=Other CA\", whose certificate is not in --peer-trusted-ca-file"
         try await eventually("its peers log the reason: \(cluster.log(0))") {
@@ -67,8 +67,8 @@ struct TLSClusterTests {
         cluster.kill9(2)
 
         // With a trusted certificate, the member rejoins.
-        let renewed = try authority.issue("n2-again")
-        try cluster.start(2, secured(cluster, 2) + flags(authority, renewed))
+        let renewed = try ca.issue("n2-again")
+        try cluster.start(2, secured(cluster, 2) + flags(ca, renewed))
         try await cluster.waitUntilServing()
     }
 
@@ -76,23 +76,23 @@ struct TLSClusterTests {
         "a peer with a revoked certificate, a disallowed name or a wrong address is rejected",
         .needs(.openssl))
     func judged() async throws {
-        let authority = try TestAuthority()
-        let revoked = try authority.issue("n9")
-        let list = try authority.revoke(revoked)
-        let cases: [(pair: TestAuthority.Pair, text: String)] = [
+        let ca = try TestCA()
+        let revoked = try ca.issue("n9")
+        let list = try ca.revoke(revoked)
+        let cases: [(pair: TestCA.Pair, text: String)] = [
             (revoked, "was revoked on 20"),
-            (try authority.issue("n8"), "has none of the names that --peer-cert-allowed-cn allows"),
+            (try ca.issue("n8"), "has none of the names that --peer-cert-allowed-cn allows"),
             (
-                try authority.issue("n1", hosts: "IP:10.9.8.7"),
+                try ca.issue("n1", hosts: "IP:10.9.8.7"),
                 "is for 10.9.8.7, not for 127.0.0.1"
             ),
         ]
         for (pair, text) in cases {
             let cluster = try ProcessCluster(size: 2)
             let judging = ["--peer-cert-allowed-cn", "n0,n1,n9", "--peer-crl-file", list]
-            let own = try authority.issue("n0")
-            try cluster.start(0, secured(cluster, 0) + flags(authority, own) + judging)
-            try cluster.start(1, secured(cluster, 1) + flags(authority, pair))
+            let own = try ca.issue("n0")
+            try cluster.start(0, secured(cluster, 0) + flags(ca, own) + judging)
+            try cluster.start(1, secured(cluster, 1) + flags(ca, pair))
             try await eventually("\(text) in \(cluster.log(0))") { cluster.log(0).contains(text) }
             #expect(!cluster.log(0).contains("initialized a new data directory"))
         }
@@ -102,16 +102,16 @@ struct TLSClusterTests {
         "a separate peer client certificate may name a host that resolves to the member's address",
         .needs(.openssl))
     func dialing() async throws {
-        let authority = try TestAuthority()
+        let ca = try TestCA()
         let cluster = try ProcessCluster(size: 2)
         for position in 0..<2 {
-            let own = try authority.issue("n\(position)", hosts: "IP:127.0.0.1")
-            let shown = try authority.issue("to\(position)", hosts: "DNS:localhost")
+            let own = try ca.issue("n\(position)", hosts: "IP:127.0.0.1")
+            let shown = try ca.issue("to\(position)", hosts: "DNS:localhost")
             let more =
                 ["--peer-client-cert-file", shown.certificate]
                 + ["--peer-client-key-file", shown.key, "--peer-cert-allowed-cn=n0,n1,to0,to1"]
             try cluster.start(
-                position, secured(cluster, position) + flags(authority, own) + more)
+                position, secured(cluster, position) + flags(ca, own) + more)
         }
         try await cluster.waitUntilServing()
     }
@@ -146,8 +146,8 @@ struct TLSClusterTests {
         try await load.wait(for: 50)
         _ = await load.takeGap()
 
-        let authority = try TestAuthority()
-        let security = try (0..<3).map { flags(authority, try authority.issue("n\($0)")) }
+        let ca = try TestCA()
+        let security = try (0..<3).map { flags(ca, try ca.issue("n\($0)")) }
         for position in 0..<3 {
             #expect(cluster.terminate(position) == 0)
             try cluster.start(position, cluster.arguments(position) + security[position])

@@ -41,17 +41,17 @@ struct TLSCompatibilityTests {
         func settings(_ more: String...) throws -> TLSSettings {
             let flags = ["--auto-tls", "--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"] + more
             return try ServerConfiguration(
-                GivenSettings(ServerCommandLine(flags), environment: [:])
+                RawSettings(ServerCommandLine(flags), environment: [:])
             ).tls
         }
         #expect(try settings().clients?.lowestVersion == .tls13)
-        #expect(try settings().notes.count { $0.contains("RC4") } == 1)
+        #expect(try settings().warnings.count { $0.contains("RC4") } == 1)
         #expect(throws: StartupError.self) { try settings("--tls-max-version=TLS1.2") }
     }
 
     @Test("SSL_CERT_FILE extends the system's CAs", .needs(.openssl))
     func systemTrust() async throws {
-        let member = try TLSTests.Member(try TestAuthority())
+        let member = try TLSTests.Member(try TestCA())
         try await member.wait()
         let put = try run(
             ProcessCluster.program("kvctl").path,

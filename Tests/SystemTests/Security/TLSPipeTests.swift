@@ -6,11 +6,11 @@ import Testing
 struct TLSPipeTests {
     @Test("does not block a running member", .needs(.curl, .openssl), arguments: 0..<3)
     func reload(position: Int) async throws {
-        let authority = try TestAuthority()
-        let pair = try authority.issue("server")
+        let ca = try TestCA()
+        let pair = try ca.issue("server")
         let cluster = try ProcessCluster(size: 1)
-        let sources = [pair.certificate, pair.key, authority.certificate]
-        let files = sources.indices.map { cluster.folder.path + "/\($0).pem" }
+        let sources = [pair.certificate, pair.key, ca.certificate]
+        let files = sources.indices.map { cluster.directory.path + "/\($0).pem" }
         for (source, file) in zip(sources, files) {
             try FileManager.default.copyItem(atPath: source, toPath: file)
         }
@@ -25,7 +25,7 @@ struct TLSPipeTests {
             try run(
                 "curl",
                 [
-                    "--noproxy", "*", "-sfm5", "--cacert", authority.certificate, "--cert",
+                    "--noproxy", "*", "-sfm5", "--cacert", ca.certificate, "--cert",
                     pair.certificate, "--key", pair.key, url + "/health",
                 ]
             ).code == 0

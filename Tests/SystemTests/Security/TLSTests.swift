@@ -8,7 +8,7 @@ struct TLSTests {
     /// A member that serves with a certificate of `authority`.
     final class Member {
         let cluster: ProcessCluster
-        let authority: TestAuthority
+        let authority: TestCA
         var port: Int { cluster.clientPorts[0] }
         var endpoint: String { "https://127.0.0.1:\(port)" }
 
@@ -16,11 +16,11 @@ struct TLSTests {
         ///   - flags: Flags in addition to those for its certificate.
         ///   - scheme: The scheme of its client URL.
         init(
-            _ authority: TestAuthority, _ flags: [String] = [], scheme: String = "https",
-            certificate: TestAuthority.Pair? = nil
+            _ ca: TestCA, _ flags: [String] = [], scheme: String = "https",
+            certificate: TestCA.Pair? = nil
         ) throws {
-            self.authority = authority
-            let own = try certificate ?? authority.issue("server")
+            self.authority = ca
+            let own = try certificate ?? ca.issue("server")
             cluster = try ProcessCluster(size: 1)
             let url = "http://127.0.0.1:\(cluster.clientPorts[0])"
             let arguments = cluster.arguments(0).map {
@@ -76,7 +76,7 @@ struct TLSTests {
 
     @Test("etcdctl, curl, openssl and kvctl connect to a member over TLS", .needs(.curl))
     func foreignPrograms() async throws {
-        let member = try Member(try TestAuthority())
+        let member = try Member(try TestCA())
         try await member.wait()
         let put = try member.etcdctl(["put", "a", "1"])
         #expect(put.output == "OK\n", "\(put.errors)")
@@ -113,9 +113,9 @@ struct TLSTests {
         "a client that does not trust the member's certificate fails and reports the reason",
         .needs(.curl))
     func unbelievable() async throws {
-        let member = try Member(try TestAuthority())
+        let member = try Member(try TestCA())
         try await member.wait()
-        let other = try TestAuthority(name: "Other CA")
+        let other = try TestCA(name: "Other CA")
         let kvctl = ProcessCluster.program("kvctl").path
         let stranger = try run(
             kvctl,
@@ -140,16 +140,16 @@ struct TLSTests {
 
     @Test("kvctl distinguishes an expired server certificate from one for another host")
     func unfitServers() async throws {
-        let authority = try TestAuthority()
+        let ca = try TestCA()
         for (pair, text) in [
-            (try authority.issue("old", days: -9 ..< -2), "\"CN=old\" (serial"),
-            (try authority.issue("old", days: -9 ..< -2), " expired on 20"),
+            (try ca.issue("old", days: -9 ..< -2), "\"CN=old\" (serial"),
+            (try ca.issue("old", days: -9 ..< -2), " expired on 20"),
             (
-                try authority.issue("else", hosts: "DNS:db.example,IP:10.1.2.3"),
+                try ca.issue("else", hosts: "DNS:db.example,IP:10.1.2.3"),
                 "is for db.example, 10.1.2.3, not for 127.0.0.1"
             ),
         ] {
-            let member = try Member(authority, certificate: pair)
+            let member = try Member(ca, certificate: pair)
             try await member.expectLog("info serving")
             let refused = try member.kvctl(["put", "a", "1"])
             #expect(refused.code != 0 && refused.errors.contains(text), "\(refused)")
@@ -158,8 +158,8 @@ struct TLSTests {
 
     @Test("the configured TLS versions, cipher suites and client host names are enforced")
     func choices() async throws {
-        let authority = try TestAuthority()
-        let newest = try Member(authority, ["--tls-min-version=TLS1.3"])
+        let ca = try TestCA()
+        let newest = try Member(ca, ["--tls-min-version=TLS1.3"])
         try await newest.wait()
         #expect(try newest.handshake(["-tls1_3"]).contains("Verification: OK"))
         #expect(try newest.handshake(["-tls1_2"]).contains("alert protocol version"))
@@ -167,7 +167,7 @@ struct TLSTests {
 
         let suite = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384"
         let older = try Member(
-            authority, ["--tls-max-version=TLS1.2", "--cipher-suites=\(suite)"])
+            ca, ["--tls-max-version=TLS1.2", "--cipher-suites=\(suite)"])
         try await older.wait()
         let shown = try older.handshake()
         #expect(shown.contains("Cipher is ECDHE-ECDSA-AES256-GCM-SHA384"), "\(shown)")
@@ -175,12 +175,12 @@ struct TLSTests {
             try older.handshake(["-cipher", "ECDHE-ECDSA-AES128-GCM-SHA256"])
                 .contains("alert handshake failure"))
 
-        let own = try authority.issue("client", hosts: "DNS:app.example")
-        let foreign = try authority.issue("foreign", hosts: "DNS:web.example")
+        let own = try ca.issue("client", hosts: "DNS:app.example")
+        let foreign = try ca.issue("foreign", hosts: "DNS:web.example")
         let choosy = try Member(
-            authority,
+            ca,
             [
-                "--trusted-ca-file", authority.certificate,
+                "--trusted-ca-file", ca.certificate,
                 "--client-cert-allowed-hostname=app.example",
             ])
         try await choosy.wait(own.flags)
@@ -191,7 +191,7 @@ struct TLSTests {
     @Test(
         "an http:// listener with a certificate accepts TLS and plaintext, so clients can migrate")
     func both() async throws {
-        let member = try Member(try TestAuthority(), scheme: "http")
+        let member = try Member(try TestCA(), scheme: "http")
         try await member.wait()
         #expect(try member.etcdctl(["put", "a", "1"]).output == "OK\n")
         let plain = try run(
@@ -202,31 +202,31 @@ struct TLSTests {
 
     @Test("a client without a valid certificate is rejected, and other clients are unaffected")
     func clientCertificates() async throws {
-        let authority = try TestAuthority()
-        let good = try authority.issue("alice", hosts: "")
-        let revoked = try authority.issue("mallory", hosts: "")
-        let list = try authority.revoke(revoked)
+        let ca = try TestCA()
+        let good = try ca.issue("alice", hosts: "")
+        let revoked = try ca.issue("mallory", hosts: "")
+        let list = try ca.revoke(revoked)
         let member = try Member(
-            authority,
-            ["--client-cert-auth", "--trusted-ca-file", authority.certificate]
+            ca,
+            ["--client-cert-auth", "--trusted-ca-file", ca.certificate]
                 + ["--client-crl-file", list])
         try await member.wait(good.flags)
         let watch = try BackgroundCommand(
             ProcessCluster.program("kvctl"),
-            ["--endpoints", member.endpoint, "--cacert", authority.certificate] + good.flags
-                + ["watch", "a"], in: authority.folder)
+            ["--endpoints", member.endpoint, "--cacert", ca.certificate] + good.flags
+                + ["watch", "a"], in: ca.directory)
         #expect(try member.etcdctl(good.flags + ["put", "before", "1"]).output == "OK\n")
 
-        let other = try TestAuthority(name: "Other CA")
+        let other = try TestCA(name: "Other CA")
         let refused: [(name: String, flags: [String], text: String)] = [
             ("nobody", [], "the other side presented no certificate, but one is required"),
             ("revoked", revoked.flags, "\"CN=mallory\" (serial"),
             (
-                "expired", try authority.issue("old", hosts: "", days: -9 ..< -2).flags,
+                "expired", try ca.issue("old", hosts: "", days: -9 ..< -2).flags,
                 "\"CN=old\" (serial"
             ),
             (
-                "early", try authority.issue("young", hosts: "", days: 2..<9).flags,
+                "early", try ca.issue("young", hosts: "", days: 2..<9).flags,
                 "\"CN=young\" (serial"
             ),
             (

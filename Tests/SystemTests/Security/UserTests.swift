@@ -45,7 +45,7 @@ struct UserTests {
         #expect(try new.run("get", "/alice/a").code == 0)
 
         // Maintenance operations require the root role.
-        let file = cluster.folder.appendingPathComponent("backup").path
+        let file = cluster.directory.appendingPathComponent("backup").path
         #expect(try new.run("snapshot", "save", file).code != 0)
         #expect(try root.run("snapshot", "save", file).code == 0)
         #expect(try new.run("member", "list").code == 0)
@@ -109,11 +109,11 @@ struct UserTests {
     }
 
     private func logIn(_ cluster: ProcessCluster, _ member: Int = 0) throws -> String {
-        let answer = try post(
+        let response = try post(
             "auth/authenticate", #"{"name":"alice","password":"secret"}"#,
             to: cluster.clientPorts[member])
-        let start = try #require(answer.range(of: #""token":""#)).upperBound
-        return String(answer[start...].prefix { $0 != "\"" })
+        let start = try #require(response.range(of: #""token":""#)).upperBound
+        return String(response[start...].prefix { $0 != "\"" })
     }
 
     private static let ownKey = #"{"key":"L2FsaWNlL2E="}"#
@@ -153,7 +153,7 @@ struct UserTests {
         #expect(denied.code == 1 && denied.errors.contains("permission denied"), "\(denied.errors)")
         #expect(denied.errors.contains(#"user "alice" needs write permission on key "/bob/x""#))
 
-        let new = cluster.folder.appendingPathComponent("new")
+        let new = cluster.directory.appendingPathComponent("new")
         try FileManager.default.createDirectory(at: new, withIntermediateDirectories: true)
         for (name, value) in [("port", "http"), ("name", "x")] {
             try Data(value.utf8).write(to: new.appendingPathComponent(name))

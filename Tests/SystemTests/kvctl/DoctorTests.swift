@@ -72,7 +72,7 @@ struct DoctorTests {
     ) async throws {
         let watch = try BackgroundCommand(
             ProcessCluster.program("kvctl"),
-            ["--endpoints", cluster.endpoints, "doctor", "--watch"], in: cluster.folder)
+            ["--endpoints", cluster.endpoints, "doctor", "--watch"], in: cluster.directory)
         try await eventually("\(watch.errors)") { watch.output.contains("WRONG") }
         #expect(watch.isRunning)
         try await repair()
@@ -218,7 +218,7 @@ struct DoctorTests {
     @Test("finds a slow disk and a clock that is ahead", .needs(.cc))
     func machine() async throws {
         let cluster = try ProcessCluster(size: 3, in: Self.folder)
-        func path(_ name: String) -> String { cluster.folder.appendingPathComponent(name).path }
+        func path(_ name: String) -> String { cluster.directory.appendingPathComponent(name).path }
         try Self.library.write(toFile: path("faults.c"), atomically: true, encoding: .utf8)
         let compiled = try run(
             "cc", ["-shared", "-fPIC", "-o", path("faults.so"), path("faults.c"), "-ldl"])
@@ -226,7 +226,7 @@ struct DoctorTests {
         try cluster.start(0)
         try cluster.start(1)
         cluster.environment = [
-            "LD_PRELOAD": path("faults.so"), "MARTLET_TEST_DIRECTORY": cluster.folder.path,
+            "LD_PRELOAD": path("faults.so"), "MARTLET_TEST_DIRECTORY": cluster.directory.path,
         ]
         try cluster.start(2)
         try await cluster.waitUntilServing()
@@ -327,7 +327,7 @@ struct DoctorTests {
     @Test("doctor, endpoint status and the metrics show the release and the cluster version")
     func release() async throws {
         let cluster = try await cluster(1)
-        let version = ClusterRules.newestVersion
+        let version = ClusterVersionRecord.newestVersion
         let line = #/all members run release 0\.4\.0.*; the cluster version is (\d+)/#
         try await eventually("the cluster version is raised") {
             try kvctl(cluster, "doctor").output.firstMatch(of: line).map { UInt32($0.1) } == version
@@ -344,10 +344,10 @@ struct DoctorTests {
     func formats() async throws {
         let cluster = try await cluster(1)
         let json = try kvctl(cluster, "doctor", "-w", "json")
-        let answer = try #require(
+        let response = try #require(
             try JSONSerialization.jsonObject(with: Data(json.output.utf8)) as? [String: Any])
-        #expect(answer["healthy"] as? Bool == true)
-        #expect((answer["findings"] as? [Any])?.count == 12)
+        #expect(response["healthy"] as? Bool == true)
+        #expect((response["findings"] as? [Any])?.count == 12)
         #expect(try kvctl(cluster, "doctor", "-w", "table").output.contains("| quorum"))
         // An endpoint on which nothing listens.
         let port = try Ports.free(1)[0]

@@ -49,7 +49,7 @@ private final class Walk {
         remaining = remaining.filter { !(line + " ").hasPrefix($0 + " ") }
         return ["-w", "json"]
             + line.split(separator: " ").map {
-                $0.replacingOccurrences(of: "$DIR", with: harness.cluster.folder.path)
+                $0.replacingOccurrences(of: "$DIR", with: harness.cluster.directory.path)
             }
     }
 
@@ -166,7 +166,7 @@ private final class Walk {
             try id(members.first { $0["name"] as? String == name })
         }
         try await each("move-leader \(id(named: "n0"))")
-        // It needs a member with diverged data: `DifferingDataTests` checks its JSON.
+        // It needs a member with diverged data: `DataCorruptionTests` checks its JSON.
         #expect(try await output("member resync n2", codes: [1]).isEmpty)
         #expect(cluster.terminate(2) == 0)
         try FileManager.default.removeItem(atPath: cluster.dataDirectory(2))

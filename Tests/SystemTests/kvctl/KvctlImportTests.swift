@@ -11,7 +11,7 @@ struct KvctlImportTests {
             size: 1, extraArguments: ["--max-request-bytes", "100000"])
         try cluster.startAll()
         try await cluster.waitUntilServing()
-        let folder = cluster.folder.appendingPathComponent("files")
+        let folder = cluster.directory.appendingPathComponent("files")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         func write(_ name: String, _ byteCount: Int) throws {
             try Data(repeating: 7, count: byteCount)

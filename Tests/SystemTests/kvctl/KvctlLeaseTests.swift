@@ -21,7 +21,7 @@ struct KvctlLeaseTests {
             [
                 "--endpoints", cluster.endpoints, "lease", "run", "--ttl", "\(ttl)", "--put",
                 "svc/a=here", "--put", "svc/b=there", "--", "sh", "-c", command,
-            ], in: cluster.folder)
+            ], in: cluster.directory)
     }
 
     private func kvctl(_ cluster: ProcessCluster, _ arguments: String...) throws -> String {
@@ -38,7 +38,7 @@ struct KvctlLeaseTests {
     @Test("keys outlive the TTL while the command runs, and are deleted when it exits")
     func life() async throws {
         let (cluster, client) = try await lone()
-        let marker = cluster.folder.appendingPathComponent("end").path
+        let marker = cluster.directory.appendingPathComponent("end").path
         let holder = try hold(
             cluster, "while ! test -e \(marker); do sleep 0.05; done; exit 7")
         try await eventually("\(holder.errors)") {
@@ -69,7 +69,7 @@ struct KvctlLeaseTests {
         try await eventually("the member listens") {
             (try? await RawClient.connect(port: cluster.clientPorts[0])) != nil
         }
-        let marker = cluster.folder.appendingPathComponent("started").path
+        let marker = cluster.directory.appendingPathComponent("started").path
         let holder = try hold(cluster, "touch \(marker)")
         let asked = ContinuousClock.now
         while ContinuousClock.now - asked < .seconds(1) {
@@ -130,7 +130,7 @@ struct KvctlLeaseTests {
         let lease = String(granted.split(separator: " ")[1])
         let keeper = try BackgroundCommand(
             ProcessCluster.program("kvctl"),
-            ["--endpoints", cluster.endpoints, "lease", "keep-alive", lease], in: cluster.folder)
+            ["--endpoints", cluster.endpoints, "lease", "keep-alive", lease], in: cluster.directory)
         try await eventually("\(keeper.errors)") {
             keeper.output.components(separatedBy: "keepalived with TTL(2)").count > 5
         }

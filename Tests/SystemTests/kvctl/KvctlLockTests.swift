@@ -19,7 +19,7 @@ struct KvctlLockTests {
     ) throws -> BackgroundCommand {
         try BackgroundCommand(
             ProcessCluster.program("kvctl"), ["--endpoints", cluster.endpoints] + arguments,
-            in: cluster.folder)
+            in: cluster.directory)
     }
 
     private func client(_ cluster: ProcessCluster) throws -> KVClient {
@@ -29,7 +29,7 @@ struct KvctlLockTests {
     @Test("commands run one at a time, and kvctl returns their exit code")
     func oneAtATime() async throws {
         let (cluster, store) = try await started(size: 3)
-        let log = cluster.folder.appendingPathComponent("log").path
+        let log = cluster.directory.appendingPathComponent("log").path
         // Overlapping commands would write two consecutive `begin` lines.
         let script = "echo begin $ETCD_LOCK_REV >> \(log); sleep 0.1; echo end >> \(log); exit 7"
         let commands = try (0..<4).map { _ in
@@ -72,7 +72,7 @@ struct KvctlLockTests {
     @Test("a command whose lock is lost receives SIGTERM")
     func lost() async throws {
         let (cluster, store) = try await started()
-        let told = cluster.folder.appendingPathComponent("told").path
+        let told = cluster.directory.appendingPathComponent("told").path
         let script = "trap 'touch \(told); exit' TERM; while true; do sleep 0.05; done"
         let holder = try kvctl(cluster, "lock", "--ttl", "2", "job", "--", "sh", "-c", script)
         try await eventually("the lock is acquired") {
@@ -129,7 +129,7 @@ struct KvctlLockTests {
                             do {
                                 #expect(try await client.txn(request).succeeded)
                                 return
-                            } catch let error as KVClientError where error.mayPass {
+                            } catch let error as KVClientError where error.isRetryable {
                                 // Writing the same value again is idempotent.
                                 continue
                             }
@@ -161,7 +161,7 @@ struct KvctlLockTests {
                 try await Task.sleep(for: .seconds(60))
             }
             Issue.record("the work was not cancelled")
-        } catch let error as HoldLost {
+        } catch let error as LockLostError {
             #expect(error.name == Array("job".utf8) && error.cause == nil)
         }
         await client.shutdown()

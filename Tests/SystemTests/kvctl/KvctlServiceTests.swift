@@ -139,10 +139,10 @@ struct KvctlServiceTests {
         configuration.user = KVClientUser(name: "alice", password: "secret")
         let client: KVClient = KVClient(configuration)
         try await client.put("/alice/1", "10.0.0.1:80")
-        var lists = client.instances(of: "alice", keys: InstanceKeys(folder: "/"))
+        var lists = client.instances(of: "alice", keys: InstanceKeys(prefix: "/"))
             .makeAsyncIterator()
         #expect(try await lists.next()?.map(\.address) == ["10.0.0.1:80"])
-        lists = client.instances(of: "bob", keys: InstanceKeys(folder: "/")).makeAsyncIterator()
+        lists = client.instances(of: "bob", keys: InstanceKeys(prefix: "/")).makeAsyncIterator()
         await #expect(throws: KVClientError.self) { try await lists.next() }
     }
 }

@@ -21,11 +21,11 @@ struct KvctlWatchTests {
             ProcessCluster.program("kvctl"),
             ["--endpoints", cluster.endpoints, "watch", "cfg/", "--prefix"] + options
                 + ["--", "sh", "-c", script],
-            in: cluster.folder, environment: ["LOG": logFile(cluster)])
+            in: cluster.directory, environment: ["LOG": logFile(cluster)])
     }
 
     private func logFile(_ cluster: ProcessCluster) -> String {
-        cluster.folder.appendingPathComponent("log").path
+        cluster.directory.appendingPathComponent("log").path
     }
 
     private func lines(_ cluster: ProcessCluster) -> [String] {

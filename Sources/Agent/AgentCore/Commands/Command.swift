@@ -6,30 +6,30 @@ import SystemPackage
 /// terminates its child processes.
 package enum Command {
     /// How a command terminated.
-    package enum End: Hashable, Sendable {
+    package enum Termination: Hashable, Sendable {
         case exited(Int32)
         case killed(signal: Int32)
         /// The command exceeded its timeout and was terminated.
-        case outOfTime
+        case timedOut
         case notStarted(String)
     }
 
     /// The result of a command.
     package struct Outcome: Hashable, Sendable {
-        package var end: End
+        package var termination: Termination
         /// The tail of the combined stdout and stderr.
         package var output: String
 
         /// Whether the exit code is 0.
-        package var isSuccess: Bool { end == .exited(0) }
+        package var isSuccess: Bool { termination == .exited(0) }
 
         /// The termination reason, followed by the output.
         package var description: String {
             let text: String
-            switch end {
+            switch termination {
             case .exited(let code): text = "exit code \(code)"
             case .killed(let signal): text = "terminated by signal \(signal)"
-            case .outOfTime: text = "the command timed out"
+            case .timedOut: text = "the command timed out"
             case .notStarted(let reason): text = "cannot start the command: \(reason)"
             }
             return output.isEmpty ? text : "\(text): \(output)"
@@ -38,7 +38,7 @@ package enum Command {
 
     private static let maxOutputBytes = 4_096
     /// The grace period between SIGTERM and SIGKILL.
-    private static let farewell = Duration.seconds(1)
+    private static let gracePeriod = Duration.seconds(1)
 
     /// Collects the last bytes of a command's output.
     private final class Tail: Sendable {
@@ -71,28 +71,28 @@ package enum Command {
         environment: CommandEnvironment = CommandEnvironment()
     ) async -> Outcome {
         let tail = Tail()
-        let end = await withTaskGroup(of: End?.self) { group in
+        let end = await withTaskGroup(of: Termination?.self) { group in
             group.addTask { await run(words, environment, tail) }
             if let timeout {
                 group.addTask {
                     // The sleep is cancelled if the command exits first.
                     try? await Task.sleep(for: timeout)
-                    return Task.isCancelled ? nil : .outOfTime
+                    return Task.isCancelled ? nil : .timedOut
                 }
             }
-            var end: End?
+            var end: Termination?
             for await next in group {
                 end = end ?? next
                 group.cancelAll()
             }
-            return end ?? .outOfTime
+            return end ?? .timedOut
         }
-        return Outcome(end: end, output: tail.text)
+        return Outcome(termination: end, output: tail.text)
     }
 
     private static func run(
         _ words: [String], _ environment: CommandEnvironment, _ tail: Tail
-    ) async -> End? {
+    ) async -> Termination? {
         guard let program = words.first, !words.contains(where: { $0.utf8.contains(0) }) else {
             return .notStarted("the command is empty or contains a NUL character")
         }
@@ -100,7 +100,7 @@ package enum Command {
         // A separate session allows terminating the command together with its children.
         options.createSession = true
         options.teardownSequence = [
-            .gracefulShutDown(toProcessGroup: true, allowedDurationToNextStep: farewell)
+            .gracefulShutDown(toProcessGroup: true, allowedDurationToNextStep: gracePeriod)
         ]
         let variables = environment.changes().map {
             (Environment.Key(stringLiteral: $0.key), $0.value)

@@ -16,14 +16,14 @@ package struct CommandEnvironment: Hashable, Sendable {
     package init() {}
 
     /// Reads an `env` block.
-    init(_ node: FileNode) throws(FileFault) {
+    init(_ node: FileNode) throws(DefinitionError) {
         var object = try FileObject(node, "env")
-        isPristine = try object.truth("pristine") ?? false
-        allowlist = try (object.texts("allowlist") ?? []) + (object.texts("whitelist") ?? [])
-        denylist = try (object.texts("denylist") ?? []) + (object.texts("blacklist") ?? [])
-        for entry in try object.texts("custom") ?? [] {
+        isPristine = try object.bool("pristine") ?? false
+        allowlist = try (object.strings("allowlist") ?? []) + (object.strings("whitelist") ?? [])
+        denylist = try (object.strings("denylist") ?? []) + (object.strings("blacklist") ?? [])
+        for entry in try object.strings("custom") ?? [] {
             guard let equals = entry.firstIndex(of: "="), equals != entry.startIndex else {
-                throw FileFault(
+                throw DefinitionError(
                     line: node.line, cause: "an entry of custom has no name",
                     remedy: "write it as NAME=VALUE")
             }

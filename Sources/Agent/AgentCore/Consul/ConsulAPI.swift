@@ -60,7 +60,7 @@ final class ConsulAPI: Sendable {
         }
     }
 
-    func answer(_ head: HTTPRequestHead, body: ByteBuffer?) async -> HTTPAnswer {
+    func respond(to head: HTTPRequestHead, body: ByteBuffer?) async -> HTTPReply {
         let count = requestCount.add(1, ordering: .relaxed).newValue
         defer { requestCount.subtract(1, ordering: .relaxed) }
         do throws(ConsulError) {
@@ -78,24 +78,24 @@ final class ConsulAPI: Sendable {
             if let redirect = Self.redirect(head) { return redirect }
             return try await route(request)
         } catch {
-            var answer = HTTPAnswer(text: error.message, error.status)
-            answer.headers.add(name: "X-Content-Type-Options", value: "nosniff")
-            return answer
+            var response = HTTPReply(text: error.message, error.status)
+            response.headers.add(name: "X-Content-Type-Options", value: "nosniff")
+            return response
         }
     }
 
     /// Consul merges repeated slashes. 308 keeps a client from turning a write into a read.
-    private static func redirect(_ head: HTTPRequestHead) -> HTTPAnswer? {
+    private static func redirect(_ head: HTTPRequestHead) -> HTTPReply? {
         let path = head.uri.prefix { $0 != "?" }
         guard path.contains("//") else { return nil }
-        var answer = HTTPAnswer(
+        var response = HTTPReply(
             text: "", head.method == .GET ? .movedPermanently : .permanentRedirect)
         let location = path.replacing(/\/{2,}/, with: "/") + head.uri[path.endIndex...]
-        answer.headers.add(name: "Location", value: String(location))
-        return answer
+        response.headers.add(name: "Location", value: String(location))
+        return response
     }
 
-    private func route(_ request: ConsulRequest) async throws(ConsulError) -> HTTPAnswer {
+    private func route(_ request: ConsulRequest) async throws(ConsulError) -> HTTPReply {
         let datacenter = agent.machine.datacenter
         if let name = request["dc"], name.lowercased() != datacenter {
             throw ConsulError(
@@ -113,14 +113,14 @@ final class ConsulAPI: Sendable {
             if let edit = try agent.edit(path, request) {
                 try await agent.services.change(edit)
                 await awaitVisibility()
-                return HTTPAnswer(text: "")
+                return HTTPReply(text: "")
             }
-            if let answer = try await agent.read(path, request) { return answer }
+            if let response = try await agent.read(path, request) { return response }
         }
         switch path {
         case "catalog/datacenters":
             try request.require(.GET)
-            return HTTPAnswer(.strings([datacenter]))
+            return HTTPReply(.strings([datacenter]))
         case "status/leader", "status/peers":
             try request.require(.GET)
             return try await members(onlyLeader: path == "status/leader")
@@ -131,7 +131,7 @@ final class ConsulAPI: Sendable {
     /// Waits briefly until this node's changes are in the catalog. They are saved in any case.
     func awaitVisibility() async {
         let deadline = NIODeadline.now() + Self.visibilityWait
-        guard let writes = await registrar.awaitPlacement(until: deadline),
+        guard let writes = await registrar.awaitRegistration(until: deadline),
             writes != visibleWrites.load(ordering: .relaxed),
             (try? await catalog.catchUp(until: deadline)) != nil
         else { return }
@@ -139,7 +139,7 @@ final class ConsulAPI: Sendable {
     }
 
     /// The peer addresses of the store's voters, or that of its leader, which is "" without one.
-    private func members(onlyLeader: Bool) async throws(ConsulError) -> HTTPAnswer {
+    private func members(onlyLeader: Bool) async throws(ConsulError) -> HTTPReply {
         let members: [Etcd.Member]
         do {
             members = try await client.memberList(linearizable: false).members
@@ -150,15 +150,15 @@ final class ConsulAPI: Sendable {
             member.peerUrls.first?.split(separator: "://").last.map(String.init) ?? ""
         }
         guard onlyLeader else {
-            return HTTPAnswer(.strings(members.filter { !$0.isLearner }.map(address)))
+            return HTTPReply(.strings(members.filter { !$0.isLearner }.map(address)))
         }
         for endpoint in client.endpoints.indices {
             let leader = try? await client.status(at: endpoint).leader
             if let member = members.first(where: { $0.id == leader }) {
-                return HTTPAnswer(.string(address(member)))
+                return HTTPReply(.string(address(member)))
             }
         }
-        return HTTPAnswer(.string(""))
+        return HTTPReply(.string(""))
     }
 
     /// Keeps this node's record in the store, under the agent's current lease.

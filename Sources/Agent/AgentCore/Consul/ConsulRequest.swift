@@ -108,13 +108,13 @@ struct BlockingOptions: Sendable {
     var mayWait: Bool { !Task.isCancelled && .now() < deadline }
 }
 
-extension HTTPAnswer {
+extension HTTPReply {
     /// Adds the headers of a query that can block.
-    func indexed(_ index: Int64, hasLeader: Bool = true) -> HTTPAnswer {
-        var answer = self
-        answer.headers.add(name: "X-Consul-Index", value: String(max(index, 1)))
-        answer.headers.add(name: "X-Consul-KnownLeader", value: hasLeader ? "true" : "false")
-        answer.headers.add(name: "X-Consul-LastContact", value: "0")
-        return answer
+    func indexed(_ index: Int64, hasLeader: Bool = true) -> HTTPReply {
+        var response = self
+        response.headers.add(name: "X-Consul-Index", value: String(max(index, 1)))
+        response.headers.add(name: "X-Consul-KnownLeader", value: hasLeader ? "true" : "false")
+        response.headers.add(name: "X-Consul-LastContact", value: "0")
+        return response
     }
 }

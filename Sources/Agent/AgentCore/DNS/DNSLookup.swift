@@ -13,55 +13,55 @@ struct DNSLookup {
     /// then.
     let isComplete: Bool
 
-    func answer(_ question: DNSQuestion) -> DNSAnswer {
-        guard question.optionsVersion == 0 else { return DNSAnswer(.unsupportedVersion) }
-        guard question.isInternetClass else { return DNSAnswer(.refused) }
+    func resolve(_ question: DNSRequest) -> DNSResponse {
+        guard question.ednsVersion == 0 else { return DNSResponse(.unsupportedVersion) }
+        guard question.isInternetClass else { return DNSResponse(.refused) }
         guard question.kind != .axfr, question.kind != .ixfr else {
-            return DNSAnswer(.notImplemented)
+            return DNSResponse(.notImplemented)
         }
-        var answer: DNSAnswer = followAliases(from: question.labels, question.kind)
-        answer.additions += addresses(ofHostsIn: answer)
-        return answer
+        var response: DNSResponse = followAliases(from: question.labels, question.kind)
+        response.additionalRecords += addresses(ofHostsIn: response)
+        return response
     }
 
-    private func lookUp(_ name: [String], _ kind: DNSQuestion.Kind?) -> DNSAnswer {
-        let stored: DNSAnswer? = records.answer(name, kind)
+    private func lookUp(_ name: [String], _ kind: DNSRequest.Kind?) -> DNSResponse {
+        let stored: DNSResponse? = records.resolve(name, kind)
         if let stored, !stored.records.isEmpty { return stored }
-        var answer: DNSAnswer = zone.answer(name, kind, directory)
+        var response: DNSResponse = zone.resolve(name, kind, directory)
         // The name exists, though without records of this type.
-        if stored != nil { answer.code = .ok }
-        return answer
+        if stored != nil { response.code = .ok }
+        return response
     }
 
     /// Stub resolvers do not follow aliases, so the response has the chain as far as it is local.
-    private func followAliases(from start: [String], _ kind: DNSQuestion.Kind?) -> DNSAnswer {
+    private func followAliases(from start: [String], _ kind: DNSRequest.Kind?) -> DNSResponse {
         var chain: [DNSRecord] = []
         var names: [[String]] = [start]
         while let name = names.last, chain.count <= Self.maxAliases {
-            var answer: DNSAnswer = lookUp(name, kind)
-            if answer.code == .refused, !chain.isEmpty { return DNSAnswer(records: chain) }
-            guard isComplete || !answer.records.isEmpty else { break }
+            var response: DNSResponse = lookUp(name, kind)
+            if response.code == .refused, !chain.isEmpty { return DNSResponse(records: chain) }
+            guard isComplete || !response.records.isEmpty else { break }
             if !chain.isEmpty {
-                for index in answer.records.indices { answer.records[index].labels = name }
+                for index in response.records.indices { response.records[index].labels = name }
             }
             guard kind != .cname, kind != .any,
-                case .alias(let target)? = answer.records.first?.content
+                case .alias(let target)? = response.records.first?.content
             else {
                 // The response code is that of the last name (RFC 6604, section 3).
-                answer.records = chain + answer.records
-                return answer
+                response.records = chain + response.records
+                return response
             }
             guard !names.contains(target) else { break }
-            chain += answer.records
+            chain += response.records
             names.append(target)
         }
-        return DNSAnswer(.serverFailure)
+        return DNSResponse(.serverFailure)
     }
 
     /// The local addresses of the hosts that SRV, NS and MX records name, unless already present.
-    private func addresses(ofHostsIn answer: DNSAnswer) -> [DNSRecord] {
-        var seen: Set<[String]> = Set(answer.additions.compactMap(\.labels))
-        let hosts: [[String]] = answer.records.compactMap { record in
+    private func addresses(ofHostsIn response: DNSResponse) -> [DNSRecord] {
+        var seen: Set<[String]> = Set(response.additionalRecords.compactMap(\.labels))
+        let hosts: [[String]] = response.records.compactMap { record in
             switch record.content {
             case .server(_, _, _, let host), .nameServer(let host), .mail(_, let host):
                 seen.insert(host).inserted ? host : nil

@@ -13,8 +13,8 @@ struct DNSMessageWriter {
     private static let maxPointerOffset: Int = 0x3fff
     private static let maxStringBytes: Int = 255
 
-    private let question: DNSQuestion
-    private let code: DNSAnswer.Code
+    private let question: DNSRequest
+    private let code: DNSResponse.Code
     /// The size limit without the OPT record, which is written last.
     private let maxBytes: Int
     private var bytes: [UInt8] = []
@@ -22,10 +22,10 @@ struct DNSMessageWriter {
     private var offsets: [[UInt8]: Int] = [:]
 
     /// Writes the header and the question.
-    init(_ question: DNSQuestion, code: DNSAnswer.Code, maxBytes: Int) {
+    init(_ question: DNSRequest, code: DNSResponse.Code, maxBytes: Int) {
         self.question = question
         self.code = code
-        self.maxBytes = maxBytes - (question.hasOptions ? Self.optionBytes : 0)
+        self.maxBytes = maxBytes - (question.hasEDNS ? Self.optionBytes : 0)
         let isAuthoritative: Bool = code == .ok || code == .noSuchName
         append(question.id)
         bytes.append(0x80 | (isAuthoritative ? 0x04 : 0) | (question.wantsRecursion ? 0x01 : 0))
@@ -55,9 +55,9 @@ struct DNSMessageWriter {
     /// message.
     mutating func finish(isTruncated: Bool) -> [UInt8] {
         if isTruncated { bytes[2] |= 0x02 }
-        guard question.hasOptions else { return bytes }
+        guard question.hasEDNS else { return bytes }
         bytes.append(0)
-        append(DNSQuestion.optionKind)
+        append(DNSRequest.optionKind)
         append(Self.advertisedBytes)
         bytes += [code.rawValue >> 4, 0, question.acceptsDNSSEC ? 0x80 : 0, 0, 0, 0]
         count(1, in: .additional)
@@ -77,7 +77,7 @@ struct DNSMessageWriter {
     private mutating func append(_ record: DNSRecord) {
         if let labels = record.labels { append(name: labels) } else { bytes += [0xc0, 12] }
         append(record.kind.rawValue)
-        append(DNSQuestion.internetClass)
+        append(DNSRequest.internetClass)
         append(record.seconds)
         bytes += [0, 0]
         let start: Int = bytes.count

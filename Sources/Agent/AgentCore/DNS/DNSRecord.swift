@@ -36,7 +36,7 @@ package struct DNSRecord: Hashable, Sendable {
         self.content = content
     }
 
-    var kind: DNSQuestion.Kind {
+    var kind: DNSRequest.Kind {
         switch content {
         case .address(let bytes): bytes.count == 4 ? .a : .aaaa
         case .alias: .cname
@@ -54,7 +54,7 @@ package struct DNSRecord: Hashable, Sendable {
     /// A name has at most one CNAME, and none beside other data (RFC 2181, section 10.1). So any
     /// address hides all host names, and otherwise one host name is chosen at random.
     static func records(
-        ofHosts hosts: [(host: String, seconds: UInt32)], kind: DNSQuestion.Kind?
+        ofHosts hosts: [(host: String, seconds: UInt32)], kind: DNSRequest.Kind?
     ) -> [DNSRecord] {
         let addresses: [DNSRecord] = hosts.compactMap { host, seconds in
             IPAddress(host).map { DNSRecord(.address($0.bytes), seconds: seconds) }
@@ -74,7 +74,7 @@ package struct DNSRecord: Hashable, Sendable {
     static func sets(of records: [DNSRecord]) -> [[DNSRecord]] {
         struct SetKey: Hashable {
             let labels: [String]?
-            let kind: DNSQuestion.Kind
+            let kind: DNSRequest.Kind
         }
         var positions: [SetKey: Int] = [:]
         var sets: [[DNSRecord]] = []

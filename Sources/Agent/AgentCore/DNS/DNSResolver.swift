@@ -17,20 +17,20 @@ actor DNSResolver {
         awaitsRecords = settings.recordsPrefix != nil
     }
 
-    func answer(_ question: DNSQuestion, _ known: KnownInstances) -> DNSAnswer {
+    func resolve(_ question: DNSRequest, _ known: KnownInstances) -> DNSResponse {
         var zone: DNSZone = settings.zone
         (zone.machine, zone.nodes) = (settings.machine, known.nodes)
         return DNSLookup(
             zone: zone, directory: known.directory, records: records,
             isComplete: known.isComplete && !awaitsRecords
-        ).answer(question)
+        ).resolve(question)
     }
 
     func followRecords() async {
         guard settings.dns != nil, let prefix = settings.recordsPrefix else { return }
         records = StoredRecords(prefix: prefix)
-        for await notice in client.followForever(prefix, log: log) {
-            switch notice {
+        for await update in client.followForever(prefix, log: log) {
+            switch update {
             case .state(let pairs, _):
                 awaitsRecords = false
                 records.removeAll()

@@ -9,12 +9,12 @@ package struct DNSServer: Sendable {
     /// as HAProxy, never retry over TCP.
     private static let maxDatagramBytes: Int = 65_507
     private static let maxMessageBytes = 65_535
-    private static let idleLimit = TimeAmount.seconds(20)
+    private static let idleTimeout = TimeAmount.seconds(20)
 
     /// Resolves a query.
-    package typealias Answer = @Sendable (DNSQuestion) async -> DNSAnswer
+    package typealias Resolve = @Sendable (DNSRequest) async -> DNSResponse
 
-    private let find: Answer
+    private let resolve: Resolve
     private let clients: ClientBudget
     private let datagrams:
         NIOAsyncChannel<AddressedEnvelope<ByteBuffer>, AddressedEnvelope<ByteBuffer>>
@@ -23,7 +23,7 @@ package struct DNSServer: Sendable {
     /// Binds the same port for UDP and TCP.
     package static func open(
         host: String, port: Int, _ clients: ClientBudget, on eventLoops: any EventLoopGroup,
-        answer: @escaping Answer
+        answer: @escaping Resolve
     ) async throws -> DNSServer {
         let address = try ListenAddress.first(host: host, port: port)
         let datagrams = try await DatagramBootstrap(group: eventLoops)
@@ -43,12 +43,13 @@ package struct DNSServer: Sendable {
                     try pipeline.addHandler(
                         ByteToMessageHandler(LengthFieldBasedFrameDecoder(lengthFieldLength: .two)))
                     try pipeline.addHandler(LengthFieldPrepender(lengthFieldLength: .two))
-                    try pipeline.addHandler(IdleStateHandler(readTimeout: idleLimit))
-                    try pipeline.addHandler(IdleEnd(isAdmitted: clients.isAdmitted(channel)))
+                    try pipeline.addHandler(IdleStateHandler(readTimeout: idleTimeout))
+                    try pipeline.addHandler(
+                        IdleTimeoutHandler(isAdmitted: clients.isAdmitted(channel)))
                     return try NIOAsyncChannel<ByteBuffer, ByteBuffer>.accepted(channel)
                 }
             }
-        return DNSServer(find: answer, clients: clients, datagrams: datagrams, streams: streams)
+        return DNSServer(resolve: answer, clients: clients, datagrams: datagrams, streams: streams)
     }
 
     /// The bound port.
@@ -57,29 +58,30 @@ package struct DNSServer: Sendable {
     /// Serves queries until the task is cancelled.
     package func run() async {
         await withTaskGroup { group in
-            group.addTask { await answerDatagrams() }
-            group.addTask { await answerStreams() }
+            group.addTask { await serveUDP() }
+            group.addTask { await serveTCP() }
         }
     }
 
-    private func answerDatagrams() async {
+    private func serveUDP() async {
         try? await datagrams.executeThenClose { questions, out in
             for try await envelope in questions {
-                guard let answer = await answer(envelope.data, isDatagram: true) else { continue }
+                guard let answer = await response(envelope.data, isDatagram: true) else { continue }
                 try await out.write(
                     AddressedEnvelope(remoteAddress: envelope.remoteAddress, data: answer))
             }
         }
     }
 
-    private func answerStreams() async {
+    private func serveTCP() async {
         try? await streams.executeThenClose { connections in
             try await withThrowingDiscardingTaskGroup { group in
                 for try await connection in connections {
                     group.addTask {
                         try? await connection.executeThenClose { questions, out in
                             for try await question in questions {
-                                guard let answer = await answer(question, isDatagram: false) else {
+                                guard let answer = await response(question, isDatagram: false)
+                                else {
                                     return
                                 }
                                 try await out.write(answer)
@@ -93,22 +95,24 @@ package struct DNSServer: Sendable {
         }
     }
 
-    private func answer(_ message: ByteBuffer, isDatagram: Bool) async -> ByteBuffer? {
+    private func response(_ message: ByteBuffer, isDatagram: Bool) async -> ByteBuffer? {
         let request: [UInt8] = Array(message.readableBytesView)
-        do throws(DNSQuestion.Fault) {
-            let question = try DNSQuestion(request)
+        do throws(DNSRequest.ParseError) {
+            let question = try DNSRequest(request)
             let limit =
-                isDatagram ? min(question.answerBytes, Self.maxDatagramBytes) : Self.maxMessageBytes
-            let answer = await find(question)
-            return ByteBuffer(bytes: answer.message(to: question, maxBytes: limit))
+                isDatagram
+                ? min(question.maxResponseBytes, Self.maxDatagramBytes) : Self.maxMessageBytes
+            let response = await resolve(question)
+            return ByteBuffer(bytes: response.message(to: question, maxBytes: limit))
         } catch {
             switch error {
             case .noQuestion: return nil
             case .malformed(let id):
-                return ByteBuffer(bytes: DNSAnswer.refusal(.malformed, id: id, flags: request[2]))
+                return ByteBuffer(
+                    bytes: DNSResponse.errorMessage(.malformed, id: id, flags: request[2]))
             case .notImplemented(let id):
                 return ByteBuffer(
-                    bytes: DNSAnswer.refusal(.notImplemented, id: id, flags: request[2]))
+                    bytes: DNSResponse.errorMessage(.notImplemented, id: id, flags: request[2]))
             }
         }
     }

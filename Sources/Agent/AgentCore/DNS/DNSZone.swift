@@ -31,37 +31,37 @@ package struct DNSZone: Sendable {
     }
 
     /// The zone's response to a question. Aliases are not followed.
-    package func answer(_ question: DNSQuestion, _ directory: ServiceDirectory) -> DNSAnswer {
-        answer(question.labels, question.kind, directory)
+    package func resolve(_ question: DNSRequest, _ directory: ServiceDirectory) -> DNSResponse {
+        resolve(question.labels, question.kind, directory)
     }
 
-    func answer(
-        _ name: [String], _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
-    ) -> DNSAnswer {
+    func resolve(
+        _ name: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+    ) -> DNSResponse {
         if let address = DNSName.address(ofReverse: name) {
             return reverse(address, kind, directory)
         }
-        guard name.suffix(domain.count) == domain[...] else { return DNSAnswer(.refused) }
-        let found: DNSAnswer? = lookUp(name.dropLast(domain.count), kind, directory)
-        var answer: DNSAnswer = found ?? DNSAnswer(.noSuchName)
-        if answer.records.isEmpty {
-            answer.authority = [
+        guard name.suffix(domain.count) == domain[...] else { return DNSResponse(.refused) }
+        let found: DNSResponse? = lookUp(name.dropLast(domain.count), kind, directory)
+        var response: DNSResponse = found ?? DNSResponse(.noSuchName)
+        if response.records.isEmpty {
+            response.authority = [
                 DNSRecord(startOfAuthority, seconds: Self.negativeSeconds, labels: domain)
             ]
         }
-        return answer
+        return response
     }
 
     /// The records of a name relative to the domain; nil if the name does not exist.
     private func lookUp(
-        _ name: [String], _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
-    ) -> DNSAnswer? {
+        _ name: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+    ) -> DNSResponse? {
         if name.isEmpty { return apex(kind) }
-        if name == ["ns"] { return answer(hosts: [machine.address], kind) }
+        if name == ["ns"] { return resolve(hosts: [machine.address], kind) }
         let labels: [String] = withoutDatacenter(name)
-        guard let branch = labels.last, name != ["dc"] else { return DNSAnswer() }
+        guard let branch = labels.last, name != ["dc"] else { return DNSResponse() }
         let rest: [String] = labels.dropLast()
-        if rest.isEmpty, Self.branches.contains(branch) { return DNSAnswer() }
+        if rest.isEmpty, Self.branches.contains(branch) { return DNSResponse() }
         switch branch {
         case "service":
             return underscoreService(rest, kind, directory) ?? plainService(rest, kind, directory)
@@ -69,7 +69,7 @@ package struct DNSZone: Sendable {
         case "addr":
             guard rest.count == 1, let address = DNSName.address(ofHex: rest[0]) else { return nil }
             let record: DNSRecord = DNSRecord(.address(address), seconds: seconds)
-            return DNSAnswer(records: kind == .any || kind == record.kind ? [record] : [])
+            return DNSResponse(records: kind == .any || kind == record.kind ? [record] : [])
         default: return underscoreService(labels, kind, directory)
         }
     }
@@ -85,8 +85,8 @@ package struct DNSZone: Sendable {
         return isBranch ? labels : labels.dropLast()
     }
 
-    private func answer(hosts: [String], _ kind: DNSQuestion.Kind?) -> DNSAnswer {
-        DNSAnswer(records: DNSRecord.records(ofHosts: hosts.map { ($0, seconds) }, kind: kind))
+    private func resolve(hosts: [String], _ kind: DNSRequest.Kind?) -> DNSResponse {
+        DNSResponse(records: DNSRecord.records(ofHosts: hosts.map { ($0, seconds) }, kind: kind))
     }
 
     // MARK: - The apex
@@ -95,37 +95,37 @@ package struct DNSZone: Sendable {
         .authority(zone: domain, seconds: Self.negativeSeconds)
     }
 
-    private func apex(_ kind: DNSQuestion.Kind?) -> DNSAnswer {
+    private func apex(_ kind: DNSRequest.Kind?) -> DNSResponse {
         // The target of an NS record must not be an alias (RFC 2181, section 10.3).
         let hostName: [String]? =
             IPAddress(machine.address) == nil ? DNSName.labels(machine.address) : nil
         let records: [DNSRecord] = [startOfAuthority, .nameServer(hostName ?? ["ns"] + domain)]
             .map { DNSRecord($0, seconds: seconds) }
-        return DNSAnswer(records: records.filter { kind == .any || kind == $0.kind })
+        return DNSResponse(records: records.filter { kind == .any || kind == $0.kind })
     }
 
     // MARK: - Services
 
     private func plainService(
-        _ labels: [String], _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
-    ) -> DNSAnswer? {
+        _ labels: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+    ) -> DNSResponse? {
         guard let name = labels.last else { return nil }
         let tag: String = labels.dropLast().joined(separator: ".")
         let instances: [ServiceInstance] = directory.instances(matching: name)
             .filter(\.status.isInService)
-        if let answer = answer(instances.filter { tag.isEmpty || $0.hasTag(tag) }, kind) {
+        if let answer = resolve(instances.filter { tag.isEmpty || $0.hasTag(tag) }, kind) {
             return answer
         }
         let isParent: Bool = instances.contains {
             $0.tags.contains { $0.lowercased().hasSuffix("." + tag) }
         }
-        return isParent ? DNSAnswer() : nil
+        return isParent ? DNSResponse() : nil
     }
 
     /// The form of RFC 2782. A name with dots has its underscore before the first label.
     private func underscoreService(
-        _ labels: [String], _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
-    ) -> DNSAnswer? {
+        _ labels: [String], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+    ) -> DNSResponse? {
         guard let last = labels.last, last.hasPrefix("_") else { return nil }
         let tag: String = String(last.dropFirst())
         let name: String = labels.dropLast().joined(separator: ".")
@@ -135,7 +135,7 @@ package struct DNSZone: Sendable {
         if name.hasPrefix("_") {
             let instances: [ServiceInstance] = directory.instances(
                 matching: String(name.dropFirst()))
-            return answer(instances.filter(isSelected), kind)
+            return resolve(instances.filter(isSelected), kind)
         }
         // A service whose own name begins with an underscore takes precedence.
         guard !name.isEmpty || directory.instances(matching: last).isEmpty else { return nil }
@@ -143,17 +143,17 @@ package struct DNSZone: Sendable {
             (name.isEmpty || instance.service.lowercased().hasSuffix("." + name))
                 && isSelected(instance)
         }
-        return children.isEmpty ? nil : DNSAnswer()
+        return children.isEmpty ? nil : DNSResponse()
     }
 
-    private func answer(_ instances: [ServiceInstance], _ kind: DNSQuestion.Kind?) -> DNSAnswer? {
+    private func resolve(_ instances: [ServiceInstance], _ kind: DNSRequest.Kind?) -> DNSResponse? {
         guard !instances.isEmpty else { return nil }
         let preference: ZonePreference? = machine.prefersZone ? machine.zone : nil
         let preferred: [ServiceInstance] = preference?.select(from: instances) ?? instances
         guard kind == .srv else {
-            let local: DNSAnswer = answer(hosts: preferred.map(\.host), kind)
+            let local: DNSResponse = resolve(hosts: preferred.map(\.host), kind)
             // The preferred instances may lack an address of the requested family.
-            return local.records.isEmpty ? answer(hosts: instances.map(\.host), kind) : local
+            return local.records.isEmpty ? resolve(hosts: instances.map(\.host), kind) : local
         }
         // SRV clients fall back to the next priority by themselves (RFC 2782). Preferred instances
         // come first, so that a truncated response keeps them.
@@ -176,34 +176,34 @@ package struct DNSZone: Sendable {
                 additions.append(DNSRecord(.address(address), seconds: seconds, labels: target))
             }
         }
-        return DNSAnswer(records: records, additions: additions)
+        return DNSResponse(records: records, additionalRecords: additions)
     }
 
     // MARK: - Nodes and reverse names
 
     private func node(
-        _ name: String, _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
-    ) -> DNSAnswer? {
-        if name == machine.node.lowercased() { return answer(hosts: [machine.address], kind) }
+        _ name: String, _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+    ) -> DNSResponse? {
+        if name == machine.node.lowercased() { return resolve(hosts: [machine.address], kind) }
         let recorded: [String] = nodes.filter { $0.key.lowercased() == name }.map(\.value.address)
-        guard recorded.isEmpty else { return answer(hosts: recorded, kind) }
+        guard recorded.isEmpty else { return resolve(hosts: recorded, kind) }
         let instances: [ServiceInstance] = directory.filter { $0.node.lowercased() == name }
         guard instances.isEmpty else {
             // Earlier releases and other clients do not record the node's address.
             let addresses: [String] = instances.map(\.nodeAddress).filter { !$0.isEmpty }
-            return answer(hosts: addresses.isEmpty ? instances.map(\.host) : addresses, kind)
+            return resolve(hosts: addresses.isEmpty ? instances.map(\.host) : addresses, kind)
         }
         func isBelow(_ node: String) -> Bool { node.lowercased().hasSuffix("." + name) }
         let isParent: Bool =
             isBelow(machine.node) || nodes.keys.contains(where: isBelow)
             || !directory.filter { isBelow($0.node) }.isEmpty
-        return isParent ? DNSAnswer() : nil
+        return isParent ? DNSResponse() : nil
     }
 
     /// As in Consul, an address points to its node, or else to its services in any state.
     private func reverse(
-        _ address: [UInt8], _ kind: DNSQuestion.Kind?, _ directory: ServiceDirectory
-    ) -> DNSAnswer {
+        _ address: [UInt8], _ kind: DNSRequest.Kind?, _ directory: ServiceDirectory
+    ) -> DNSResponse {
         // Most instances share their node's address, so each string is parsed only once.
         var matches: [String: Bool] = [:]
         func isMatch(_ host: String) -> Bool {
@@ -224,8 +224,8 @@ package struct DNSZone: Sendable {
         let records: [DNSRecord] = Set(names).sorted().compactMap { DNSName.labels($0 + suffix) }
             .map { DNSRecord(.pointer($0), seconds: seconds) }
         // The agent is not authoritative for other addresses.
-        guard !records.isEmpty else { return DNSAnswer(.refused) }
-        return DNSAnswer(records: kind == .ptr || kind == .any ? records : [])
+        guard !records.isEmpty else { return DNSResponse(.refused) }
+        return DNSResponse(records: kind == .ptr || kind == .any ? records : [])
     }
 }
 

@@ -4,13 +4,13 @@ import JSONCoding
 /// key that has the name's labels in reverse order, such as `/skydns/com/example/web/1`.
 struct StoredRecord: Hashable, Sendable {
     private static let maxDepth = 8
-    private static let usualSeconds: UInt32 = 300
+    private static let defaultTTL: UInt32 = 300
 
     var host = ""
     var port: UInt16 = 0
     var priority: UInt16 = 10
     var weight: UInt16 = 100
-    var seconds = usualSeconds
+    var seconds = defaultTTL
     var text = ""
     /// The number of labels to remove from the left of the key's name to form an SRV target.
     var strippedLabels = 0
@@ -21,8 +21,8 @@ struct StoredRecord: Hashable, Sendable {
     /// Returns nil for an invalid value, which is skipped without affecting other records.
     init?(_ value: [UInt8]) {
         var reader = JSONReader(value, maxDepth: Self.maxDepth)
-        do throws(JSONReader.Fault) {
-            try reader.readObject { (reader, name) throws(JSONReader.Fault) in
+        do throws(JSONReader.ParseError) {
+            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
                 // Go, in which these records are usually written and read, ignores null and case.
                 guard try !reader.skipNull() else { return }
                 switch String(decoding: name, as: UTF8.self).lowercased() {
@@ -45,7 +45,7 @@ struct StoredRecord: Hashable, Sendable {
 
     private static func number<Number: FixedWidthInteger>(
         _ reader: inout JSONReader
-    ) throws(JSONReader.Fault) -> Number {
+    ) throws(JSONReader.ParseError) -> Number {
         let digits = String(decoding: try reader.readNumber(), as: UTF8.self)
         guard let number = Number(digits), number >= 0 else {
             throw reader.fault("the number \(digits) is out of range")

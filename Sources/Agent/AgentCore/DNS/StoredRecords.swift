@@ -62,11 +62,11 @@ package struct StoredRecords: Sendable {
 
     /// The response to a question; nil if nothing is stored under the name. Aliases are not
     /// followed.
-    package func answer(_ question: DNSQuestion) -> DNSAnswer? {
-        answer(question.labels, question.kind)
+    package func resolve(_ question: DNSRequest) -> DNSResponse? {
+        resolve(question.labels, question.kind)
     }
 
-    func answer(_ name: [String], _ kind: DNSQuestion.Kind?) -> DNSAnswer? {
+    func resolve(_ name: [String], _ kind: DNSRequest.Kind?) -> DNSResponse? {
         let nodes = root.find(ArraySlice(name.reversed()), name: [])
         guard nodes.contains(where: { !$0.node.isEmpty }) else { return nil }
         let own: [Entry] = nodes.flatMap { $0.node.entries(name: $0.name) }
@@ -80,11 +80,11 @@ package struct StoredRecords: Sendable {
         }
         if kind == .srv { return Self.servers(entries) }
         let data: [DNSRecord] = entries.compactMap { Self.data($0.record, kind) }
-        guard data.isEmpty else { return DNSAnswer(records: data) }
+        guard data.isEmpty else { return DNSResponse(records: data) }
         // `www.example.com` may be an alias of `example.com`, which must not become an alias of
         // itself.
         let hosts = entries.map(\.record).filter { DNSName.labels($0.host) != name }
-        return DNSAnswer(
+        return DNSResponse(
             records: DNSRecord.records(ofHosts: hosts.map { ($0.host, $0.seconds) }, kind: kind))
     }
 
@@ -98,7 +98,7 @@ package struct StoredRecords: Sendable {
     }
 
     /// The TXT or MX record, if the question asks for that type and the value has it.
-    private static func data(_ record: StoredRecord, _ kind: DNSQuestion.Kind?) -> DNSRecord? {
+    private static func data(_ record: StoredRecord, _ kind: DNSRequest.Kind?) -> DNSRecord? {
         if kind == .txt, !record.text.isEmpty {
             return DNSRecord(.text([record.text]), seconds: record.seconds)
         }
@@ -108,8 +108,8 @@ package struct StoredRecords: Sendable {
         return DNSRecord(.mail(preference: record.priority, host: host), seconds: record.seconds)
     }
 
-    private static func reverse(_ entries: [Entry], _ kind: DNSQuestion.Kind?) -> DNSAnswer {
-        DNSAnswer(
+    private static func reverse(_ entries: [Entry], _ kind: DNSRequest.Kind?) -> DNSResponse {
+        DNSResponse(
             records: entries.compactMap { _, record in
                 guard kind == .ptr || kind == .any else { return data(record, kind) }
                 return DNSName.labels(record.host).map {
@@ -118,7 +118,7 @@ package struct StoredRecords: Sendable {
             })
     }
 
-    private static func servers(_ entries: [Entry]) -> DNSAnswer {
+    private static func servers(_ entries: [Entry]) -> DNSResponse {
         var records: [DNSRecord] = []
         var additions: [DNSRecord] = []
         for (name, record) in entries {
@@ -135,6 +135,6 @@ package struct StoredRecords: Sendable {
                     DNSRecord(.address(address), seconds: record.seconds, labels: target))
             }
         }
-        return DNSAnswer(records: records, additions: additions)
+        return DNSResponse(records: records, additionalRecords: additions)
     }
 }

@@ -10,14 +10,14 @@ actor InstanceFollower {
     typealias Observer = @Sendable (KnownInstances, _ changed: Set<String>) async -> Void
 
     /// Changes within this interval are batched into one write of the cache.
-    private static let cachePause: Duration = .seconds(5)
+    private static let cacheWriteDelay: Duration = .seconds(5)
     /// After a restore, other agents need time to reconnect, whatever this agent's TTL is.
     private static let shortestRecoverySeconds: Int64 = 15
 
     private let client: KVClient
     private let settings: AgentSettings
     private let log: Logger
-    private let cache: LastGoodCopy
+    private let cache: InstanceCache
     /// The revision and the cluster of the cached instances, which reveal a restore across a
     /// restart.
     private let revisionPath: String
@@ -33,16 +33,17 @@ actor InstanceFollower {
         self.client = client
         self.settings = settings
         self.log = log
-        cache = LastGoodCopy(path: settings.stateFolder + "/instances", keys: settings.instances)
-        revisionPath = settings.stateFolder + "/instances-revision"
-        clusterPath = settings.stateFolder + "/instances-cluster"
+        cache = InstanceCache(
+            path: settings.stateDirectory + "/instances", keys: settings.instances)
+        revisionPath = settings.stateDirectory + "/instances-revision"
+        clusterPath = settings.stateDirectory + "/instances-cluster"
         known = KnownInstances(keys: settings.instances)
     }
 
     /// Keys of instances that cannot be read; the others are unaffected.
-    var faults: [FileFault] {
+    var errors: [DefinitionError] {
         known.directory.faults.sorted { $0.key < $1.key }.map {
-            FileFault(file: $0.key, cause: $0.value)
+            DefinitionError(file: $0.key, cause: $0.value)
         }
     }
 
@@ -70,7 +71,7 @@ actor InstanceFollower {
             var cluster: UInt64?
             switch notice {
             case .interrupted(let error):
-                if error.mayPass {
+                if error.isRetryable {
                     log.warning(
                         "no endpoint is reachable; using the last known instances",
                         metadata: ["cause": "\(error)"])
@@ -84,9 +85,9 @@ actor InstanceFollower {
             case .changes(let changes, _): Task { await events(changes) }
             case .resumed: break
             }
-            let (earlierFaults, earlier) = (faults, (known.revision, known.clusterID))
-            report(known.take(notice, of: cluster))
-            for fault in faults where !earlierFaults.contains(fault) { log.error("\(fault)") }
+            let (earlierFaults, earlier) = (errors, (known.revision, known.clusterID))
+            report(known.update(with: notice, of: cluster))
+            for fault in errors where !earlierFaults.contains(fault) { log.error("\(fault)") }
             if (known.revision, known.clusterID) != earlier { scheduleCacheWrite() }
         }
     }
@@ -116,7 +117,7 @@ actor InstanceFollower {
     private func scheduleCacheWrite() {
         guard pendingCacheWrite == nil else { return }
         pendingCacheWrite = Task {
-            try? await Task.sleep(for: Self.cachePause)
+            try? await Task.sleep(for: Self.cacheWriteDelay)
             if !Task.isCancelled { writeCache() }
         }
     }
@@ -125,7 +126,7 @@ actor InstanceFollower {
     private func writeCache() {
         pendingCacheWrite?.cancel()
         pendingCacheWrite = nil
-        guard (try? cache.keep(known.all)) != nil else { return }
+        guard (try? cache.write(known.all)) != nil else { return }
         try? AtomicFile.write(Array("\(known.revision)".utf8), to: revisionPath, isSynced: false)
         let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
         try? AtomicFile.write(Array(cluster.utf8), to: clusterPath, isSynced: false)

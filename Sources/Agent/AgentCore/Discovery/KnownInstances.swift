@@ -30,7 +30,7 @@ struct KnownInstances: Sendable {
     /// True after a restore of the store, until other agents have had time to register again.
     private(set) var isRecovering: Bool = false
     /// Instances that a restore removed, which stay visible during the recovery.
-    private var retained: [ServiceDefinition.Place: ServiceInstance] = [:]
+    private var retained: [ServiceDefinition.QualifiedID: ServiceInstance] = [:]
 
     init(keys: InstanceKeys) { directory = ServiceDirectory(keys: keys) }
 
@@ -67,8 +67,8 @@ struct KnownInstances: Sendable {
     /// Returns the names of the services that have changed.
     ///
     /// - Parameter cluster: the cluster that a `state` comes from, if known.
-    mutating func take(_ notice: RangeNotice, of cluster: UInt64? = nil) -> Set<String> {
-        switch notice {
+    mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<String> {
+        switch update {
         case .interrupted(let error):
             interruption = error
             return []

@@ -26,9 +26,9 @@ struct NodeRecord: Hashable, Sendable {
 extension NodeRecord {
     init?(_ bytes: [UInt8]) {
         guard var object = try? FileObject(FileNode.read(bytes), "a node"),
-            let address = try? object.text("nodeAddress")
+            let address = try? object.string("nodeAddress")
         else { return nil }
-        self.init(address: address, metadata: (try? object.textsByName("meta")) ?? [:])
+        self.init(address: address, metadata: (try? object.stringMap("meta")) ?? [:])
     }
 }
 

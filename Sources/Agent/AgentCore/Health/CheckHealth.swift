@@ -20,15 +20,15 @@ package struct CheckHealth: Hashable, Sendable {
     }
 
     /// Adopts the status from before the agent's restart, which applies until the first result.
-    package mutating func recall(_ earlier: ServiceInstance.Check) {
+    package mutating func restore(_ earlier: ServiceInstance.Check) {
         guard last == nil else { return }
         status = earlier.status
         reason = earlier.reason
     }
 
     /// Records a result; returns true if the status changed.
-    package mutating func take(
-        _ result: CheckResult, _ rows: CheckDefinition.Rows, at now: ContinuousClock.Instant
+    package mutating func record(
+        _ result: CheckResult, _ rows: CheckDefinition.Thresholds, at now: ContinuousClock.Instant
     ) -> Bool {
         let isFirst = last == nil
         last = result
@@ -40,7 +40,7 @@ package struct CheckHealth: Hashable, Sendable {
         } else {
             failures += 1
             successes = 0
-            if isFirst || result.countsAtOnce || failures >= rows.failuresBeforeCritical {
+            if isFirst || result.bypassesThreshold || failures >= rows.failuresBeforeCritical {
                 next = .critical
             } else {
                 next = failures >= rows.failuresBeforeWarning ? .warning : nil

@@ -10,15 +10,17 @@ package struct CheckResult: Hashable, Sendable {
     /// The check's output, for the operator.
     package var reason: String
     /// Whether the result bypasses the threshold of consecutive results, as a script timeout does.
-    package var countsAtOnce = false
+    package var bypassesThreshold = false
 
     /// Creates a result, truncating a long reason.
-    package init(_ status: ServiceInstance.Status, _ reason: String, countsAtOnce: Bool = false) {
+    package init(
+        _ status: ServiceInstance.Status, _ reason: String, bypassesThreshold: Bool = false
+    ) {
         self.status = status
         let bytes = reason.utf8
         self.reason =
             bytes.count <= Self.maxReasonBytes
             ? reason : String(decoding: bytes.prefix(Self.maxReasonBytes), as: UTF8.self) + "…"
-        self.countsAtOnce = countsAtOnce
+        self.bypassesThreshold = bypassesThreshold
     }
 }

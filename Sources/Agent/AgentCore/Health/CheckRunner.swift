@@ -19,10 +19,10 @@ package struct CheckRunner: Sendable {
             return result
         }
         guard case .command = check.probe else {
-            return CheckResult(.critical, ProbeFailure.noAnswer(check.timeout))
+            return CheckResult(.critical, ProbeFailure.noResponse(check.timeout))
         }
-        let outcome = Command.Outcome(end: .outOfTime, output: "")
-        return CheckResult(.critical, outcome.description, countsAtOnce: true)
+        let outcome = Command.Outcome(termination: .timedOut, output: "")
+        return CheckResult(.critical, outcome.description, bypassesThreshold: true)
     }
 
     private func probe(_ check: CheckDefinition) async -> CheckResult {
@@ -41,7 +41,7 @@ package struct CheckRunner: Sendable {
         case .h2ping(let host, let port, let security):
             await H2PingProbe.run(
                 host: host, port: port, security, timeout: check.timeout, on: eventLoops)
-        case .unusable(let reason): CheckResult(.critical, reason, countsAtOnce: true)
+        case .unusable(let reason): CheckResult(.critical, reason, bypassesThreshold: true)
         case .command(let words): await command(words, timeout: check.timeout)
         // A TTL check is run only when its TTL has expired.
         case .report: CheckResult(.critical, "the TTL expired without an update")
@@ -50,10 +50,10 @@ package struct CheckRunner: Sendable {
 
     private func command(_ words: [String], timeout: Duration) async -> CheckResult {
         let outcome = await Command.run(words, timeout: timeout)
-        switch outcome.end {
+        switch outcome.termination {
         case .exited(0): return CheckResult(.passing, outcome.output)
         case .exited(1): return CheckResult(.warning, outcome.description)
-        case .outOfTime: return CheckResult(.critical, outcome.description, countsAtOnce: true)
+        case .timedOut: return CheckResult(.critical, outcome.description, bypassesThreshold: true)
         case .exited, .killed, .notStarted: return CheckResult(.critical, outcome.description)
         }
     }

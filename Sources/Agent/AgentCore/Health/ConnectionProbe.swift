@@ -8,7 +8,7 @@ import Settings
 /// The TCP check, and the connection setup that other probes share.
 enum ConnectionProbe {
     static func run(
-        host: String, port: Int, _ security: CheckDefinition.Security?, timeout: Duration,
+        host: String, port: Int, _ security: CheckDefinition.TLSSettings?, timeout: Duration,
         on eventLoops: any EventLoopGroup
     ) async -> CheckResult {
         do {
@@ -27,7 +27,7 @@ enum ConnectionProbe {
     ///   - protocols: the ALPN protocols to offer.
     ///   - prepare: adds channel handlers.
     static func withConnection<Prepared: Sendable, Value: Sendable>(
-        _ host: String, _ port: Int, _ security: CheckDefinition.Security?, _ timeout: Duration,
+        _ host: String, _ port: Int, _ security: CheckDefinition.TLSSettings?, _ timeout: Duration,
         on eventLoops: any EventLoopGroup, protocols: [String] = [],
         _ prepare: @escaping @Sendable (any Channel) throws -> Prepared,
         use: (Prepared) async throws -> Value
@@ -82,7 +82,7 @@ enum ProbeFailure {
     /// The check's timeout has passed.
     struct TimedOut: Error {}
 
-    static func noAnswer(_ timeout: Duration) -> String {
+    static func noResponse(_ timeout: Duration) -> String {
         "no response within \(GoDuration.text(rounding: timeout))"
     }
 
@@ -92,7 +92,7 @@ enum ProbeFailure {
             failure.connectionErrors.first.map { text($0.error, timeout) }
                 ?? "cannot resolve the host name \"\(failure.host)\""
         case let error as IOError: String(cString: strerror(error.errnoCode))
-        case ChannelError.connectTimeout, is TimedOut: noAnswer(timeout)
+        case ChannelError.connectTimeout, is TimedOut: noResponse(timeout)
         default: "\(error)"
         }
     }

@@ -9,7 +9,7 @@ enum GRPCProbe {
     private static let states = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"]
 
     static func run(
-        host: String, port: Int, service: String, _ security: CheckDefinition.Security?,
+        host: String, port: Int, service: String, _ security: CheckDefinition.TLSSettings?,
         timeout: Duration, on eventLoops: any EventLoopGroup
     ) async -> CheckResult {
         let limit = TimeAmount(timeout)
@@ -17,7 +17,7 @@ enum GRPCProbe {
         let configuration = GRPCClientConfiguration(
             authority: authority, isSecure: security != nil, userAgent: "kvagent")
         do {
-            let answer = try await ConnectionProbe.withConnection(
+            let response = try await ConnectionProbe.withConnection(
                 host, port, security, timeout, on: eventLoops, protocols: ["h2"]
             ) { channel in
                 try GRPCClientConnection.add(to: channel, configuration: configuration)
@@ -29,7 +29,7 @@ enum GRPCProbe {
                         path: RPCMethod.healthCheck.path, timeoutNanoseconds: limit.nanoseconds),
                     message)
             }
-            let state = try state(answer)
+            let state = try state(response)
             return CheckResult(state == "SERVING" ? .passing : .critical, state)
         } catch let error as GRPCCallError {
             let text = error.status.message
@@ -39,8 +39,8 @@ enum GRPCProbe {
         }
     }
 
-    private static func state(_ answer: [UInt8]) throws -> String {
-        var reader = WireReader(answer[...])
+    private static func state(_ response: [UInt8]) throws -> String {
+        var reader = WireReader(response[...])
         var state = 0
         while let tag = try reader.nextTag() {
             if tag.fieldNumber == 1 {

@@ -13,7 +13,7 @@ enum H2PingProbe {
     }
 
     static func run(
-        host: String, port: Int, _ security: CheckDefinition.Security?, timeout: Duration,
+        host: String, port: Int, _ security: CheckDefinition.TLSSettings?, timeout: Duration,
         on eventLoops: any EventLoopGroup
     ) async -> CheckResult {
         do {

@@ -10,7 +10,8 @@ enum HTTPProbe {
     private static let maxRedirects = 5
 
     static func run(
-        _ check: CheckDefinition.Request, _ security: CheckDefinition.Security, timeout: Duration,
+        _ check: CheckDefinition.Request, _ security: CheckDefinition.TLSSettings,
+        timeout: Duration,
         on eventLoops: any EventLoopGroup
     ) async -> CheckResult {
         var request: ProbeRequest
@@ -49,7 +50,8 @@ enum HTTPProbe {
     }
 
     private static func send(
-        _ request: ProbeRequest, _ security: CheckDefinition.Security, until deadline: NIODeadline,
+        _ request: ProbeRequest, _ security: CheckDefinition.TLSSettings,
+        until deadline: NIODeadline,
         on eventLoops: any EventLoopGroup
     ) async throws -> ResponseReader.Response {
         let url = request.url

@@ -5,7 +5,7 @@ import Logging
 ///
 /// Each check has its own task, so a blocked check delays no other, and its runs never overlap.
 package actor HealthMonitor {
-    package typealias Place = ServiceDefinition.Place
+    package typealias QualifiedID = ServiceDefinition.QualifiedID
 
     private struct Watched {
         var health: ServiceHealth
@@ -15,18 +15,18 @@ package actor HealthMonitor {
     }
 
     /// The maximum delay before a check's first run.
-    private static let longestStart = Duration.seconds(1)
+    private static let maxInitialDelay = Duration.seconds(1)
 
     private let machine: ServiceDefinition.Machine
     private let runner: CheckRunner
     private let clients: ClientBudget?
     private let log: Logger
     private let publish: Publish
-    private var services: [Place: Watched] = [:]
+    private var services: [QualifiedID: Watched] = [:]
     private var published: (instances: [ServiceInstance], areAll: Bool)?
     /// How completely the definitions are loaded. Nothing is published until all sources have been
     /// read, so the registrations from before a restart stay in place.
-    private var coverage = Coverage.some
+    private var coverage = LoadProgress.partial
     private var earlier: [ServiceInstance] = []
 
     /// Receives the instances to register whenever one changes, and whether the list is complete.
@@ -46,7 +46,7 @@ package actor HealthMonitor {
     }
 
     /// The health of all services, for `kvagent status`.
-    package var state: [(place: Place, health: ServiceHealth)] {
+    package var state: [(place: QualifiedID, health: ServiceHealth)] {
         services.sorted { $0.key < $1.key }.map { ($0.key, $0.value.health) }
     }
 
@@ -60,28 +60,28 @@ package actor HealthMonitor {
 
     /// Adopts the check statuses that were registered before the agent's restart. They apply until
     /// the first results.
-    package func recall(_ instances: [ServiceInstance]) async {
+    package func restore(_ instances: [ServiceInstance]) async {
         earlier = instances
         let now = ContinuousClock.now
         for place in services.keys { takeOver(place, at: now) }
-        await tell()
+        await publishIfChanged()
     }
 
-    private func takeOver(_ place: Place, at now: ContinuousClock.Instant) {
+    private func takeOver(_ place: QualifiedID, at now: ContinuousClock.Instant) {
         guard
             let index = earlier.firstIndex(where: {
                 $0.service == place.service && $0.id == place.id
             })
         else { return }
-        services[place]?.health.recall(earlier.remove(at: index).checks, at: now)
+        services[place]?.health.restore(earlier.remove(at: index).checks, at: now)
     }
 
     /// Replaces the services. Unchanged checks keep running.
-    package func watch(_ definitions: [ServiceDefinition], _ coverage: Coverage) async {
+    package func watch(_ definitions: [ServiceDefinition], _ coverage: LoadProgress) async {
         self.coverage = coverage
         clients?.reserve(for: definitions.flatMap(\.checks))
         let now = ContinuousClock.now
-        let places = definitions.map(\.place)
+        let places = definitions.map(\.qualifiedID)
         let wanted = Set(places)
         for (place, service) in services where !wanted.contains(place) {
             for task in service.tasks.values { task.cancel() }
@@ -97,10 +97,10 @@ package actor HealthMonitor {
             }
             startChecks(of: place, definition)
         }
-        await tell()
+        await publishIfChanged()
     }
 
-    private func startChecks(of place: Place, _ definition: ServiceDefinition) {
+    private func startChecks(of place: QualifiedID, _ definition: ServiceDefinition) {
         let wanted = Set(definition.checks)
         for (check, task) in services[place]?.tasks ?? [:] where !wanted.contains(check) {
             task.cancel()
@@ -114,13 +114,13 @@ package actor HealthMonitor {
 
     // MARK: - Checks
 
-    private func run(_ check: CheckDefinition, of place: Place) async {
+    private func run(_ check: CheckDefinition, of place: QualifiedID) async {
         if case .report(let limit) = check.probe {
             return await awaitReports(check, of: place, within: limit)
         }
         // The first run is early. Later runs are spread over the interval, so that the checks do
         // not all run at once.
-        var pause = Self.random(upTo: min(check.interval, Self.longestStart))
+        var pause = Self.random(upTo: min(check.interval, Self.maxInitialDelay))
         var isSpread = false
         while true {
             try? await Task.sleep(for: pause)
@@ -128,7 +128,7 @@ package actor HealthMonitor {
             let start = ContinuousClock.now
             let result = await runner.run(check)
             guard !Task.isCancelled else { return }
-            await take(result, check, of: place)
+            await record(result, check, of: place)
             if isSpread {
                 pause = max(check.interval - (.now - start), .zero)
             } else {
@@ -143,7 +143,7 @@ package actor HealthMonitor {
     }
 
     private func awaitReports(
-        _ check: CheckDefinition, of place: Place, within limit: Duration
+        _ check: CheckDefinition, of place: QualifiedID, within limit: Duration
     ) async {
         var since = ContinuousClock.now
         while true {
@@ -154,12 +154,12 @@ package actor HealthMonitor {
                 continue
             }
             since = .now
-            await take(await runner.run(check), check, of: place)
+            await record(await runner.run(check), check, of: place)
         }
     }
 
     /// The outcome of a TTL check update.
-    package enum Reported: Equatable, Sendable {
+    package enum ReportOutcome: Equatable, Sendable {
         case accepted
         case unknown
         /// Several TTL checks match; these are their IDs.
@@ -167,8 +167,8 @@ package actor HealthMonitor {
     }
 
     /// Records a result for the one TTL check that `id` names.
-    package func report(_ result: CheckResult, check id: String) async -> Reported {
-        var matches: [(place: Place, check: CheckDefinition)] = []
+    package func report(_ result: CheckResult, check id: String) async -> ReportOutcome {
+        var matches: [(place: QualifiedID, check: CheckDefinition)] = []
         for (place, service) in services {
             for check in service.health.definition.checks
             where [check.id, check.legacyID].contains(id) {
@@ -179,7 +179,7 @@ package actor HealthMonitor {
         matches.removeAll { $0.check.isShared }
         for (place, check) in copies {
             services[place]?.reports[check.legacyID] = .now
-            await take(result, check, of: place)
+            await record(result, check, of: place)
         }
         if !copies.isEmpty, matches.isEmpty { return .accepted }
         let candidates = [
@@ -189,16 +189,18 @@ package actor HealthMonitor {
             return matches.isEmpty ? .unknown : .ambiguous(matches.map(\.check.id).sorted())
         }
         services[place]?.reports[check.legacyID] = .now
-        await take(result, check, of: place)
+        await record(result, check, of: place)
         return .accepted
     }
 
-    private func take(_ result: CheckResult, _ check: CheckDefinition, of place: Place) async {
+    private func record(_ result: CheckResult, _ check: CheckDefinition, of place: QualifiedID)
+        async
+    {
         // Discard the result if the check's definition changed during the run.
         guard var health = services[place]?.health,
             let index = health.definition.checks.firstIndex(of: check)
         else { return }
-        let hasChanged = health.take(result, ofCheck: index, at: .now)
+        let hasChanged = health.record(result, ofCheck: index, at: .now)
         services[place]?.health = health
         if hasChanged {
             let now = health.checks[index]
@@ -207,21 +209,23 @@ package actor HealthMonitor {
                 "\(place.service)/\(place.id) is \(now.status.rawValue)",
                 metadata: ["check": "\(check.name)", "reason": "\(now.reason)"])
         }
-        await tell()
+        await publishIfChanged()
     }
 
-    private func tell() async {
+    private func publishIfChanged() async {
         let now = ContinuousClock.now
         let instances = services.sorted { $0.key < $1.key }.compactMap {
             $0.value.health.instance(on: machine, at: now)
         }
-        let areAll = coverage == .all
-        guard coverage > .some, published.map({ $0 != (instances, areAll) }) ?? true else { return }
+        let areAll = coverage == .complete
+        guard coverage > .partial, published.map({ $0 != (instances, areAll) }) ?? true else {
+            return
+        }
         published = (instances, areAll)
         await publish(instances, areAll)
     }
 }
 
-extension HealthMonitor.Place {
+extension HealthMonitor.QualifiedID {
     fileprivate var metadata: Logger.Metadata { ["service": "\(service)", "id": "\(id)"] }
 }

@@ -23,16 +23,16 @@ struct ProbeRequest {
     private var secrets = ValueRedactor()
 
     /// - Throws: an error that does not quote the request, which may hold credentials.
-    init(_ check: CheckDefinition.Request) throws(FileFault) {
+    init(_ check: CheckDefinition.Request) throws(DefinitionError) {
         do {
             url = try CheckURL(check.url)
         } catch {
-            throw FileFault(
+            throw DefinitionError(
                 cause: "http is not a valid URL: \(error)",
                 remedy: "write it as http://HOST:PORT/PATH")
         }
         guard Self.isToken(check.method) else {
-            throw FileFault(
+            throw DefinitionError(
                 cause: "method is not a valid HTTP method", remedy: "use one word, such as GET")
         }
         (method, body, passwords) = (HTTPMethod(rawValue: check.method), check.body, url.passwords)
@@ -49,14 +49,14 @@ struct ProbeRequest {
         }
     }
 
-    private mutating func add(_ field: CheckDefinition.Request.Field) throws(FileFault) {
+    private mutating func add(_ field: CheckDefinition.Request.Field) throws(DefinitionError) {
         guard Self.isToken(field.name) else {
-            throw FileFault(
+            throw DefinitionError(
                 cause: "header has an invalid name",
                 remedy: "use letters, digits and hyphens, and write the value separately")
         }
         guard field.value.utf8.allSatisfy({ $0 == 0x09 || $0 >= 0x20 && $0 != 0x7f }) else {
-            throw FileFault(
+            throw DefinitionError(
                 cause: "the header \(field.name) contains a line break or control character",
                 remedy: "remove it; a token read from a file often ends with a newline")
         }

@@ -20,7 +20,7 @@ package struct ServiceHealth: Sendable {
 
     /// Adopts the check statuses from before the agent's restart, which apply until the first
     /// results.
-    package mutating func recall(
+    package mutating func restore(
         _ earlier: [ServiceInstance.Check], at now: ContinuousClock.Instant
     ) {
         // Unnamed checks of one kind share a name. Without a matching ID they are paired in order.
@@ -31,17 +31,17 @@ package struct ServiceHealth: Sendable {
                 earlier.firstIndex { $0.id == check.id && $0.name == check.name }
                 ?? earlier.firstIndex { $0.name == check.name && !ids.contains($0.id) }
             guard let match else { continue }
-            checks[index].recall(earlier.remove(at: match))
+            checks[index].restore(earlier.remove(at: match))
         }
         noteSeverity(at: now)
     }
 
     /// Records a check's result; returns true if the check's status changed.
-    package mutating func take(
+    package mutating func record(
         _ result: CheckResult, ofCheck index: Int, at now: ContinuousClock.Instant
     ) -> Bool {
-        let hasChanged = checks[index].take(
-            result, definition.checks[index].rows, at: now)
+        let hasChanged = checks[index].record(
+            result, definition.checks[index].thresholds, at: now)
         noteSeverity(at: now)
         return hasChanged
     }
@@ -69,10 +69,10 @@ package struct ServiceHealth: Sendable {
     }
 
     /// When the service will be deregistered if it stays critical; nil for never.
-    package var removal: ContinuousClock.Instant? {
+    package var deregistrationTime: ContinuousClock.Instant? {
         guard let criticalSince else { return nil }
         let pauses = zip(definition.checks, checks).compactMap { definition, check in
-            check.status == .critical ? definition.removalAfter : nil
+            check.status == .critical ? definition.deregisterAfter : nil
         }
         return pauses.min().map { criticalSince + $0 }
     }
@@ -81,7 +81,7 @@ package struct ServiceHealth: Sendable {
     package func instance(
         on machine: ServiceDefinition.Machine, at now: ContinuousClock.Instant
     ) -> ServiceInstance? {
-        if let removal, now >= removal { return nil }
+        if let deregistrationTime, now >= deregistrationTime { return nil }
         let results = zip(definition.checks, checks).map { definition, check in
             var result = ServiceInstance.Check(
                 name: definition.name, status: check.status, reason: Self.shortened(check.reason))

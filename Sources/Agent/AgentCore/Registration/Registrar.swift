@@ -18,19 +18,19 @@ package actor Registrar {
     }
 
     /// The interval between retries while writes fail.
-    private static let retryPause = Duration.seconds(1)
+    private static let retryInterval = Duration.seconds(1)
     /// The delay before a changed key is restored. Two agents that claim the same key would
     /// otherwise overwrite each other continuously.
-    private static let repairPause = Duration.seconds(5)
+    private static let repairDelay = Duration.seconds(5)
     /// The interval between retries of a record that the store rejects.
-    private static let rejectionPause = Duration.seconds(5)
+    private static let rejectionRetryInterval = Duration.seconds(5)
 
     private let client: KVClient
     private let keys: InstanceKeys
-    private let memory: LeaseMemory
+    private let leaseFile: LeaseStateFile
     private let ttlSeconds: Int64
     private let log: Logger
-    private var placement = Placement()
+    private var registration = RegistrationState()
     /// The arguments of the last `publish`.
     private var published: (instances: [ServiceInstance], areAll: Bool)?
     /// Nil until the overrides are read. Registering earlier would put a drained instance back in
@@ -41,9 +41,9 @@ package actor Registrar {
     /// The agent's current lease; 0 until it has one.
     package private(set) var leaseID: Int64 = 0
     /// Whether the registrations from before a restart have been read.
-    private var hasRecalled = false
+    private var hasReadPrevious = false
     package private(set) var condition = Condition.starting
-    private let wishes = Wakeups()
+    private let wakeups = Wakeups()
     /// Fires when a round of writes has finished or failed.
     private var roundEnded: ChangeSignal = ChangeSignal()
     private var stepCount: Int = 0
@@ -55,24 +55,26 @@ package actor Registrar {
     ///     anything.
     ///   - ttlSeconds: the TTL of the lease.
     package init(
-        _ client: KVClient, _ keys: InstanceKeys, memory: LeaseMemory, ttlSeconds: Int64,
+        _ client: KVClient, _ keys: InstanceKeys, leaseFile: LeaseStateFile, ttlSeconds: Int64,
         log: Logger
     ) {
         self.client = client
         self.keys = keys
-        self.memory = memory
+        self.leaseFile = leaseFile
         self.ttlSeconds = ttlSeconds
         self.log = log
     }
 
     /// The instances that are in the store, as they were published.
-    package var registered: [ServiceInstance] { placement.registered.map(\.withoutOverride) }
+    package var registered: [ServiceInstance] { registration.registered.map(\.withoutOverride) }
 
     /// The records that the store rejects.
-    var faults: [FileFault] { placement.rejections.map { fault($0.instance, $0.cause) } }
+    var errors: [DefinitionError] {
+        registration.rejections.map { rejectionError($0.instance, $0.cause) }
+    }
 
-    private func fault(_ instance: ServiceInstance, _ cause: String) -> FileFault {
-        FileFault(
+    private func rejectionError(_ instance: ServiceInstance, _ cause: String) -> DefinitionError {
+        DefinitionError(
             file: keys.key(
                 service: instance.service, id: storedID(instance),
                 isInService: instance.status.isInService),
@@ -83,38 +85,38 @@ package actor Registrar {
     ///
     /// - Parameter isComplete: false if there may be more instances. Registrations from before a
     ///   restart are then kept.
-    package func publish(_ instances: [ServiceInstance], areAll: Bool) {
-        published = (instances, areAll)
-        updateWanted()
+    package func publish(_ instances: [ServiceInstance], isComplete: Bool) {
+        published = (instances, isComplete)
+        updateDesired()
     }
 
     /// Records reflect overrides for readers that are unaware of them, such as gRPC's resolver.
-    private func updateWanted() {
+    private func updateDesired() {
         guard let published, let overrides else { return }
-        placement.want(
+        registration.setDesired(
             published.instances.map { $0.applying(overrides[$0.service, storedID($0)]) },
-            areAll: published.areAll)
-        wishes.wake()
+            isComplete: published.areAll)
+        wakeups.wake()
     }
 
     private func followOverrides() async {
-        for await notice in client.followForever(keys.overridesPrefix, log: log) {
+        for await update in client.followForever(keys.overridesPrefix, log: log) {
             // Missing permission to read overrides must not prevent registration.
-            if case .interrupted(let error) = notice, error.mayPass { continue }
+            if case .interrupted(let error) = update, error.isRetryable { continue }
             if overrides == nil { overrides = OverrideTable(keys: keys) }
-            overrides?.take(notice)
-            updateWanted()
+            overrides?.take(update)
+            updateDesired()
         }
     }
 
     /// Restores this agent's keys if the watch events show that another client changed them.
-    package func heard(_ events: [Etcd.Event]) async {
+    package func handleEvents(_ events: [Etcd.Event]) async {
         let suspects = events.filter { event in
             guard event.type == .delete || event.kv.lease != leaseID else { return false }
             return ownInstance(at: event.kv.keyText) != nil
         }
         guard !suspects.isEmpty else { return }
-        try? await Task.sleep(for: Self.repairPause)
+        try? await Task.sleep(for: Self.repairDelay)
         for event in suspects {
             // After the delay, the agent's own writes have completed and can be ruled out.
             let key = event.kv.keyText
@@ -127,15 +129,15 @@ package actor Registrar {
             log.warning(
                 "another client changed a local instance's key; restoring it",
                 metadata: ["key": "\(key)"])
-            placement.lost(service: instance.service, id: instance.id)
+            registration.lost(service: instance.service, id: instance.id)
         }
-        wishes.wake()
+        wakeups.wake()
     }
 
     /// The registered instance that belongs under a key.
     private func ownInstance(at key: String) -> ServiceInstance? {
         guard let place = keys.place(of: key) else { return nil }
-        return placement.registered.first {
+        return registration.registered.first {
             $0.service == place.service && storedID($0) == place.id
                 && $0.status.isInService == place.isInService
         }
@@ -145,7 +147,7 @@ package actor Registrar {
 
     /// Reads the instances attached to the lease from before a restart. No key is written until
     /// this has succeeded.
-    private func recall() async throws(KVClientError) -> [ServiceInstance] {
+    private func readPrevious() async throws(KVClientError) -> [ServiceInstance] {
         let id = leaseID
         var instances: [ServiceInstance] = []
         let lease = try await client.leaseTimeToLive(id, keys: true)
@@ -163,9 +165,9 @@ package actor Registrar {
         }
         // The lease may have expired meanwhile.
         guard id == leaseID else { return [] }
-        placement.found(instances)
-        hasRecalled = true
-        updateWanted()
+        registration.restore(instances)
+        hasReadPrevious = true
+        updateDesired()
         return instances.map(\.withoutOverride)
     }
 
@@ -175,32 +177,32 @@ package actor Registrar {
     ///   restart.
     package func run(recalled: @escaping @Sendable ([ServiceInstance]) async -> Void) async {
         let session = LeaseSession(client, ttlSeconds: ttlSeconds) { state in
-            Task { await self.took(state) }
+            Task { await self.sessionChanged(state) }
         } register: { (_, lease) throws(KVClientError) in
             await self.begin(lease)
         }
         await withTaskGroup { group in
-            group.addTask { await self.keep(session) }
+            group.addTask { await self.maintain(session) }
             group.addTask { await self.followOverrides() }
-            group.addTask { await self.placeAll(recalled) }
+            group.addTask { await self.reconcile(recalled) }
             group.addTask { await self.retryRejected() }
         }
     }
 
     private func retryRejected() async {
-        while (try? await Task.sleep(for: Self.rejectionPause)) != nil {
-            guard !placement.rejections.isEmpty else { continue }
-            placement.retryRejected()
-            wishes.wake()
+        while (try? await Task.sleep(for: Self.rejectionRetryInterval)) != nil {
+            guard !registration.rejections.isEmpty else { continue }
+            registration.retryRejected()
+            wakeups.wake()
         }
     }
 
-    private func keep(_ session: LeaseSession) async {
+    private func maintain(_ session: LeaseSession) async {
         var isStarted = false
         while !Task.isCancelled {
             do {
                 if !isStarted {
-                    if let id = memory.read() {
+                    if let id = leaseFile.read() {
                         try await session.resume(id)
                     } else {
                         try await session.start()
@@ -211,20 +213,20 @@ package actor Registrar {
             } catch {
                 guard !Task.isCancelled else { return }
                 fail(error)
-                try? await Task.sleep(for: Self.retryPause)
+                try? await Task.sleep(for: Self.retryInterval)
             }
         }
     }
 
     /// Starts using a lease: either the resumed one, or a new one without keys.
     private func begin(_ lease: Int64) {
-        if lease != leaseID, lease != memory.read() { placement.lostAll() }
+        if lease != leaseID, lease != leaseFile.read() { registration.leaseExpired() }
         leaseID = lease
-        memory.keep(lease, log)
-        wishes.wake()
+        leaseFile.save(lease, log)
+        wakeups.wake()
     }
 
-    private func took(_ state: LeaseSession.State) {
+    private func sessionChanged(_ state: LeaseSession.State) {
         switch state {
         case .active: succeed()
         case .unsure(_, let error), .reestablishing(let error): fail(error)
@@ -234,15 +236,15 @@ package actor Registrar {
     }
 
     /// Revokes the lease, which deregisters all instances at once.
-    package func leave() async throws(KVClientError) {
+    package func deregisterAll() async throws(KVClientError) {
         // The agent may stop before it has resumed the lease of its previous run.
-        guard let lease = leaseID != 0 ? leaseID : memory.read() else { return }
+        guard let lease = leaseID != 0 ? leaseID : leaseFile.read() else { return }
         do throws(KVClientError) {
             _ = try await client.leaseRevoke(lease)
         } catch {
             guard error.kind == .refused(.notFound) else { throw error }
         }
-        memory.forget()
+        leaseFile.remove()
     }
 
     private func fail(_ error: KVClientError) {
@@ -265,8 +267,8 @@ package actor Registrar {
 
     /// Waits until the store has what was published, and returns the number of writes so far; nil
     /// if the store is unavailable or the deadline passes.
-    func awaitPlacement(until deadline: NIODeadline) async -> Int? {
-        while !hasRecalled || !placement.isSettled {
+    func awaitRegistration(until deadline: NIODeadline) async -> Int? {
+        while !hasReadPrevious || !registration.isSettled {
             if case .waiting = condition { return nil }
             guard !Task.isCancelled, .now() < deadline else { return nil }
             await roundEnded.wait(until: deadline)
@@ -279,45 +281,45 @@ package actor Registrar {
         roundEnded = ChangeSignal()
     }
 
-    private func placeAll(
+    private func reconcile(
         _ recalled: @Sendable ([ServiceInstance]) async -> Void
     ) async {
-        for await _ in wishes {
+        for await _ in wakeups {
             defer { endRound() }
-            while !Task.isCancelled, leaseID != 0, !hasRecalled || placement.next != nil {
+            while !Task.isCancelled, leaseID != 0, !hasReadPrevious || registration.next != nil {
                 do throws(KVClientError) {
-                    guard hasRecalled else {
-                        await recalled(try await recall())
+                    guard hasReadPrevious else {
+                        await recalled(try await readPrevious())
                         continue
                     }
-                    if let step = placement.next { try await attempt(step) }
+                    if let step = registration.next { try await attempt(step) }
                 } catch {
                     // The lease has expired. The session detects that too, and grants a new one.
                     if case .refused(.notFound) = error.kind { break }
                     fail(error)
-                    try? await Task.sleep(for: Self.retryPause)
+                    try? await Task.sleep(for: Self.retryInterval)
                 }
             }
         }
     }
 
     /// Throws unless the step succeeds or the store rejects this one record.
-    private func attempt(_ step: Placement.Step) async throws(KVClientError) {
+    private func attempt(_ step: RegistrationState.Step) async throws(KVClientError) {
         stepCount += 1
         do {
-            if try await take(step) { placement.took(step) }
+            if try await execute(step) { registration.succeeded(step) }
             succeed()
         } catch {
             guard error.isRejectionOfRecord else {
-                placement.failed(step, rejection: nil)
+                registration.failed(step, rejection: nil)
                 throw error
             }
-            if placement.failed(step, rejection: error.cause) {
-                log.error("\(fault(step.instance, "\(error)"))")
+            if registration.failed(step, rejection: error.cause) {
+                log.error("\(rejectionError(step.instance, "\(error)"))")
             }
         }
         // Retries of rejected records must not keep registration requests waiting.
-        if placement.isSettled { endRound() }
+        if registration.isSettled { endRound() }
     }
 
     private func storedID(_ instance: ServiceInstance) -> String {
@@ -325,7 +327,7 @@ package actor Registrar {
     }
 
     /// Returns false if the step has to be planned again.
-    private func take(_ step: Placement.Step) async throws(KVClientError) -> Bool {
+    private func execute(_ step: RegistrationState.Step) async throws(KVClientError) -> Bool {
         switch step {
         case .remove(let instance):
             let id = storedID(instance)
@@ -382,7 +384,7 @@ package actor Registrar {
     private func rename(_ instance: ServiceInstance, because stranger: Etcd.KeyValue) {
         let id = "\(storedID(instance))@\(instance.node)"
         changedIDs["\(instance.service)/\(instance.id)"] = id
-        updateWanted()
+        updateDesired()
         log.warning(
             "another node has an instance with this ID; registering under a different ID",
             metadata: ["key": "\(stranger.keyText)", "id": "\(id)"])

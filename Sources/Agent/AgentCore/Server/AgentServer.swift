@@ -13,10 +13,10 @@ package struct AgentServer: Sendable {
     /// response.
     private static let maxConsulBodyBytes: Int = 1 << 20
     /// How long a connection may go without a complete request or a response.
-    private static let idleLimit = TimeAmount.seconds(60)
+    private static let idleTimeout = TimeAmount.seconds(60)
 
     private let listener: NIOAsyncChannel<Connection, Never>
-    private let answers: AgentAnswers
+    private let router: AgentRouter
     private let clients: ClientBudget
 
     /// Binds the port. Requests are served once `run` is called.
@@ -35,13 +35,14 @@ package struct AgentServer: Sendable {
                     try pipeline.configureHTTPServerPipeline(withErrorHandling: true)
                     try pipeline.addHandler(
                         NIOHTTPServerRequestAggregator(maxContentLength: maxBodyBytes))
-                    try pipeline.addHandler(IdleStateHandler(allTimeout: idleLimit))
-                    try pipeline.addHandler(IdleEnd(isAdmitted: clients.isAdmitted(channel)))
+                    try pipeline.addHandler(IdleStateHandler(allTimeout: idleTimeout))
+                    try pipeline.addHandler(
+                        IdleTimeoutHandler(isAdmitted: clients.isAdmitted(channel)))
                     return try Connection.accepted(channel)
                 }
             }
         return AgentServer(
-            listener: listener, answers: AgentAnswers(agent: agent), clients: clients)
+            listener: listener, router: AgentRouter(agent: agent), clients: clients)
     }
 
     /// The bound port.
@@ -74,15 +75,16 @@ package struct AgentServer: Sendable {
         let isAdmitted: Bool = clients.isAdmitted(connection.channel)
         try? await connection.executeThenClose { requests, out in
             for try await request in requests {
-                let answer: HTTPAnswer =
+                let response: HTTPReply =
                     isAdmitted
-                    ? await answers.answer(request) : await answers.answerOverflow(request)
+                    ? await router.respond(request) : await router.respondToOverflow(request)
                 var head = HTTPResponseHead(
-                    version: request.head.version, status: answer.status, headers: answer.headers)
-                head.headers.add(name: "content-type", value: answer.type)
-                head.headers.add(name: "content-length", value: "\(answer.body.readableBytes)")
+                    version: request.head.version, status: response.status,
+                    headers: response.headers)
+                head.headers.add(name: "content-type", value: response.type)
+                head.headers.add(name: "content-length", value: "\(response.body.readableBytes)")
                 if !isAdmitted { head.headers.add(name: "connection", value: "close") }
-                let body = request.head.method == .HEAD ? ByteBuffer() : answer.body
+                let body = request.head.method == .HEAD ? ByteBuffer() : response.body
                 try await out.write(contentsOf: [.head(head), .body(.byteBuffer(body)), .end(nil)])
                 if !request.head.isKeepAlive || !isAdmitted { return }
             }

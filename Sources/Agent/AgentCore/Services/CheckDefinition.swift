@@ -21,7 +21,7 @@ package struct CheckDefinition: Hashable, Sendable {
     }
 
     /// The TLS settings of a check.
-    package struct Security: Hashable, Sendable {
+    package struct TLSSettings: Hashable, Sendable {
         /// Whether any certificate is accepted.
         package var skipsVerification = false
         /// The name to verify the certificate against; nil for the host name.
@@ -31,13 +31,13 @@ package struct CheckDefinition: Hashable, Sendable {
     /// The type of a check, with its target.
     package enum Probe: Hashable, Sendable {
         /// 2xx is passing, 429 a warning, anything else critical.
-        case http(Request, Security)
-        /// Passing if the port accepts a connection and, with `Security`, completes a TLS
+        case http(Request, TLSSettings)
+        /// Passing if the port accepts a connection and, with `TLSSettings`, completes a TLS
         /// handshake.
-        case tcp(host: String, port: Int, Security?)
+        case tcp(host: String, port: Int, TLSSettings?)
         /// Queries the standard gRPC health service about one service, or about the whole server
         /// with "".
-        case grpc(host: String, port: Int, service: String, Security?)
+        case grpc(host: String, port: Int, service: String, TLSSettings?)
         /// Exit code 0 is passing, 1 a warning, anything else critical.
         case command([String])
         /// A TTL check: the service reports its own status, and is critical without an update for
@@ -46,7 +46,7 @@ package struct CheckDefinition: Hashable, Sendable {
         /// Passing unless a datagram causes an error.
         case udp(host: String, port: Int)
         /// Passing if the server acknowledges an HTTP/2 ping.
-        case h2ping(host: String, port: Int, Security?)
+        case h2ping(host: String, port: Int, TLSSettings?)
         /// Always critical, with this reason. It replaces a check that cannot run.
         case unusable(String)
 
@@ -84,9 +84,9 @@ package struct CheckDefinition: Hashable, Sendable {
     /// The status before the first result.
     package var initialStatus = ServiceInstance.Status.critical
     /// The consecutive results that are needed to change the status.
-    package var rows = Rows()
+    package var thresholds = Thresholds()
     /// How long the service may be critical before it is deregistered; nil for no limit.
-    package var removalAfter: Duration?
+    package var deregisterAfter: Duration?
     /// The ID of the local service whose checks replace this one.
     var aliasedService: String?
     /// Whether it is a copy of a node's check, or of an aliased service's.
@@ -96,7 +96,7 @@ package struct CheckDefinition: Hashable, Sendable {
 
     /// The numbers of consecutive results that are needed to change the status. The very first
     /// result always takes effect.
-    package struct Rows: Hashable, Sendable {
+    package struct Thresholds: Hashable, Sendable {
         /// Successes before the check is passing.
         package var successes = 1
         /// Failures before the check is in the warning state.

@@ -3,14 +3,14 @@ extension ServiceDefinition {
     /// the settings that it states. Either keeps the local checks unless it states its own.
     package func overriding(
         _ local: [ServiceDefinition], settings: Set<String>
-    ) throws(FileFault) -> ServiceDefinition {
-        func states(_ name: String) -> Bool { settings.contains(FileObject.plain(name)) }
+    ) throws(DefinitionError) -> ServiceDefinition {
+        func states(_ name: String) -> Bool { settings.contains(FileObject.normalized(name)) }
         let statesChecks = states("check") || states("checks")
-        guard var merged = local.first(where: { $0.place == place }) else {
+        guard var merged = local.first(where: { $0.qualifiedID == qualifiedID }) else {
             guard !states("id"), !states("port"), !states("address"),
                 let meant = local.first(where: { $0.name == name })
             else { return self }
-            throw FileFault(
+            throw DefinitionError(
                 cause: "\(name) has no port, and its ID matches no local definition",
                 remedy: "add `id: \(meant.localID)` to change that instance, or add port")
         }

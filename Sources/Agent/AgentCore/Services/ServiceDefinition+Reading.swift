@@ -11,58 +11,59 @@ extension ServiceDefinition {
     ]
     /// Consul's service mesh settings. They are rejected, because ignoring them would silently drop
     /// requested behaviour.
-    private static let refused: [String] = ["kind", "proxy", "connect"]
+    private static let meshSettings: [String] = ["kind", "proxy", "connect"]
 
     /// Reads a service in Consul's format, from a file or from a registration request.
     ///
     /// - Parameter defaultID: the ID in the store of a service that has none.
-    init(_ object: inout FileObject, defaultID: String) throws(FileFault) {
-        guard let name = try object.text("name") else {
-            throw FileFault(line: object.line, cause: "the service has no name", remedy: "add name")
+    init(_ object: inout FileObject, defaultID: String) throws(DefinitionError) {
+        guard let name = try object.string("name") else {
+            throw DefinitionError(
+                line: object.line, cause: "the service has no name", remedy: "add name")
         }
         if let fault = InstanceKeys.fault(inName: name) {
-            throw FileFault(
+            throw DefinitionError(
                 line: object.line, cause: "invalid service name \"\(name)\": \(fault)",
                 remedy: "choose another name")
         }
-        let id = try object.text("id").flatMap { $0.isEmpty ? nil : $0 }
+        let id = try object.string("id").flatMap { $0.isEmpty ? nil : $0 }
         self.init(name: name, id: id.map(Self.storedID) ?? defaultID)
         localID = id ?? name
-        address = try object.text("address").flatMap { $0.isEmpty ? nil : $0 }
-        port = try object.number("port", 0...65_535) ?? 0
-        zone = try object.text("zone").flatMap { $0.isEmpty ? nil : $0 }
+        address = try object.string("address").flatMap { $0.isEmpty ? nil : $0 }
+        port = try object.integer("port", 0...65_535) ?? 0
+        zone = try object.string("zone").flatMap { $0.isEmpty ? nil : $0 }
         if let zone, !ZoneName.isValid(zone) {
-            throw FileFault(
+            throw DefinitionError(
                 line: object.line, cause: "\(zone.debugDescription) is not a valid zone",
                 remedy: ZoneName.remedy)
         }
-        tags = try object.texts("tags") ?? []
-        metadata = try object.textsByName("meta") ?? [:]
-        isInMaintenance = try object.truth("maintenance") ?? false
-        enablesTagOverride = try object.truth("enable_tag_override") ?? false
+        tags = try object.strings("tags") ?? []
+        metadata = try object.stringMap("meta") ?? [:]
+        isInMaintenance = try object.bool("maintenance") ?? false
+        enablesTagOverride = try object.bool("enable_tag_override") ?? false
         taggedAddresses = Self.taggedAddresses(object.take("tagged_addresses"))
         if let weights = object.take("weights") {
             var weights = try FileObject(weights, "weights")
-            weight = try weights.number("passing", 0...65_535) ?? 1
-            warningWeight = try weights.number("warning", 0...65_535) ?? 1
+            weight = try weights.integer("passing", 0...65_535) ?? 1
+            warningWeight = try weights.integer("warning", 0...65_535) ?? 1
             try weights.finish()
         }
         try readChecks(&object)
         for name in Self.ignored { _ = object.take(name) }
-        for name in Self.refused {
+        for name in Self.meshSettings {
             guard let node = object.take(name), !node.isBlank, node.value != .text("typical")
             else { continue }
-            throw FileFault(
+            throw DefinitionError(
                 line: node.line, cause: "\(name) is a service mesh setting, which is not supported",
                 remedy: "remove it")
         }
         try object.finish()
     }
 
-    private mutating func readChecks(_ object: inout FileObject) throws(FileFault) {
+    private mutating func readChecks(_ object: inout FileObject) throws(DefinitionError) {
         let nodes = object.elements("check") + object.elements("checks")
         guard nodes.count <= Self.maxChecks else {
-            throw FileFault(
+            throw DefinitionError(
                 line: object.line, cause: "\(name) has \(nodes.count) checks",
                 remedy: "use at most \(Self.maxChecks) per service")
         }
@@ -94,10 +95,10 @@ extension ServiceDefinition {
         var addresses: [String: ServiceInstance.TaggedAddress] = [:]
         for member in members {
             guard var endpoint = try? FileObject(member.node, member.name),
-                let host = try? endpoint.text("address")
+                let host = try? endpoint.string("address")
             else { continue }
             addresses[member.name] = ServiceInstance.TaggedAddress(
-                host: host, port: (try? endpoint.number("port", 0...65_535)) ?? 0)
+                host: host, port: (try? endpoint.integer("port", 0...65_535)) ?? 0)
         }
         return addresses
     }

@@ -1,7 +1,7 @@
 import KVDiscovery
 
 /// The definition of a service instance on this node.
-package struct ServiceDefinition: Described {
+package struct ServiceDefinition: Definition {
     package typealias Fragment = TopLevelCheck
 
     /// The service's name.
@@ -43,7 +43,7 @@ package struct ServiceDefinition: Described {
     }
 
     /// The service name and instance ID, which together identify an instance.
-    package struct Place: Hashable, Comparable, Sendable {
+    package struct QualifiedID: Hashable, Comparable, Sendable {
         package let service: String
         package let id: String
 
@@ -53,14 +53,14 @@ package struct ServiceDefinition: Described {
         }
 
         /// Orders by service name, then by ID.
-        package static func < (left: Place, right: Place) -> Bool {
+        package static func < (left: QualifiedID, right: QualifiedID) -> Bool {
             (left.service, left.id) < (right.service, right.id)
         }
     }
 
-    package var place: Place { Place(service: name, id: id) }
+    package var qualifiedID: QualifiedID { QualifiedID(service: name, id: id) }
 
-    package var identity: Place { place }
+    package var identity: QualifiedID { qualifiedID }
     package var title: String { "the instance \(id) of \(name)" }
 
     /// The identity and location of this node.

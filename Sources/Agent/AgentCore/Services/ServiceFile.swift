@@ -2,17 +2,17 @@
 /// `checks`. It can also hold a single service at the top level.
 package struct ServiceFile {
     /// The supported file extensions.
-    package static let endings = [".json", ".yaml", ".yml", ".hcl"]
+    package static let extensions = [".json", ".yaml", ".yml", ".hcl"]
     private static let sections: [String] = ["service", "services", "check", "checks"]
 
     /// The definitions, before top-level checks are attached.
-    private(set) var unresolvedContent = ReadFile<ServiceDefinition>()
+    private(set) var unresolvedContent = ParsedFile<ServiceDefinition>()
     private let name: String
     /// The ID of services that do not specify one.
-    private let usualID: String
+    private let defaultID: String
 
     /// The definitions, with only this file's top-level checks attached.
-    package var content: ReadFile<ServiceDefinition> {
+    package var content: ParsedFile<ServiceDefinition> {
         var content = unresolvedContent
         ServiceDefinition.applyFragments(in: &content)
         return content
@@ -25,30 +25,30 @@ package struct ServiceFile {
     ///   - node: the node name, which is the ID of services that do not specify one.
     package init(_ bytes: [UInt8], name: String = "", node: String) {
         self.name = name
-        usualID = node
-        do throws(FileFault) {
+        defaultID = node
+        do throws(DefinitionError) {
             try read(FileNode.read(bytes, name: name))
         } catch {
-            unresolvedContent.faults.append(error)
+            unresolvedContent.errors.append(error)
             if unresolvedContent.fragments.isEmpty { rejectChecks(mentionedIn: bytes) }
         }
         let services = unresolvedContent.items
         for (position, fragment) in unresolvedContent.fragments.enumerated() {
             let index = fragment.serviceID.flatMap { ServiceDefinition.index(of: $0, in: services) }
-            unresolvedContent.fragments[position].place = index.map { services[$0].place }
+            unresolvedContent.fragments[position].place = index.map { services[$0].qualifiedID }
         }
     }
 
-    private mutating func read(_ root: FileNode) throws(FileFault) {
+    private mutating func read(_ root: FileNode) throws(DefinitionError) {
         guard case .object(let members) = root.value else {
-            throw FileFault(
+            throw DefinitionError(
                 line: root.line, cause: "the file defines no service",
                 remedy: "write `service:` and below it `name: NAME`")
         }
         for member in members where Self.sections.contains(member.name.lowercased()) {
             guard member.node.value == .empty else { continue }
-            unresolvedContent.faults.append(
-                FileFault(
+            unresolvedContent.errors.append(
+                DefinitionError(
                     line: member.node.line, cause: "\(member.name) is empty",
                     remedy: "indent the lines that belong to it"))
         }
@@ -56,7 +56,7 @@ package struct ServiceFile {
         if members.isEmpty, name.hasSuffix(".hcl") {
             return unresolvedContent.warnings.append(.warning(cause: "the file defines no service"))
         }
-        let names = Set(members.map { FileObject.plain($0.name) })
+        let names = Set(members.map { FileObject.normalized($0.name) })
         if names.contains("serviceid") { return addCheck(root) }
         // The check of a service that lacks its name must not become a check of the node.
         let isService =
@@ -64,7 +64,8 @@ package struct ServiceFile {
             || names.isDisjoint(with: ["service", "services"])
                 && !names.isDisjoint(with: ["id", "port", "address", "tags"])
         guard !isService,
-            !names.isDisjoint(with: Self.sections + ConsulAgentSettings.names.map(FileObject.plain))
+            !names.isDisjoint(
+                with: Self.sections + ConsulAgentSettings.names.map(FileObject.normalized))
         else { return addService(root) }
         var file = try FileObject(root, "the file")
         for node in file.elements("service") + file.elements("services") { addService(node) }
@@ -81,12 +82,12 @@ package struct ServiceFile {
     }
 
     private mutating func addService(_ node: FileNode) {
-        do throws(FileFault) {
+        do throws(DefinitionError) {
             var object = try FileObject(node, "a service")
             let settings = object.remainingNames
-            let service = try ServiceDefinition(&object, defaultID: usualID)
+            let service = try ServiceDefinition(&object, defaultID: defaultID)
             if let path = node.mergedMembers?.first(where: {
-                FileObject.plain($0.name) == "socketpath"
+                FileObject.normalized($0.name) == "socketpath"
             }),
                 !path.node.isBlank
             {
@@ -98,27 +99,27 @@ package struct ServiceFile {
             unresolvedContent.items.append(service)
             unresolvedContent.statedSettings[service.identity] = settings
         } catch {
-            unresolvedContent.faults.append(error)
+            unresolvedContent.errors.append(error)
         }
     }
 
     private mutating func addCheck(_ node: FileNode) {
         // The ID is read first, so that an error in the check affects only its own service.
         let serviceID = node.mergedMembers?.lazy.compactMap { member -> String? in
-            guard FileObject.plain(member.name) == "serviceid",
+            guard FileObject.normalized(member.name) == "serviceid",
                 case .text(let id) = member.node.value, !id.isEmpty
             else { return nil }
             return id
         }.first
-        do throws(FileFault) {
+        do throws(DefinitionError) {
             var object = try FileObject(node, "a check")
             let check = try CheckDefinition(
-                &object, of: ServiceDefinition(name: usualID, id: "node:\(usualID)"),
+                &object, of: ServiceDefinition(name: defaultID, id: "node:\(defaultID)"),
                 number: unresolvedContent.fragments.count + 1)
             unresolvedContent.fragments.append(
                 TopLevelCheck(serviceID: serviceID, check: check, file: name, line: node.line))
         } catch {
-            unresolvedContent.faults.append(error)
+            unresolvedContent.errors.append(error)
             unresolvedContent.fragments.append(
                 .rejected(serviceID: serviceID, file: name, line: node.line))
         }
@@ -130,7 +131,7 @@ package struct ServiceFile {
         var ids: Set<String> = []
         for line in String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline) {
             let code = line.prefix { $0 != "#" }
-            guard FileObject.plain(String(code)).contains("serviceid") else { continue }
+            guard FileObject.normalized(String(code)).contains("serviceid") else { continue }
             ids.formUnion(code.matches(of: pattern).map { String($0.1) })
         }
         unresolvedContent.areFragmentsGuessed = true

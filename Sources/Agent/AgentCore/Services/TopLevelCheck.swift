@@ -9,7 +9,7 @@ package struct TopLevelCheck: DefinitionFragment {
     let file: String
     let line: Int?
     /// The service of the same file that `serviceID` names. IDs can repeat across services.
-    var place: ServiceDefinition.Place?
+    var place: ServiceDefinition.QualifiedID?
 
     package var scope: String { serviceID ?? "" }
 
@@ -28,13 +28,13 @@ package struct TopLevelCheck: DefinitionFragment {
 
 extension ServiceDefinition {
     /// Attaches the top-level checks, and resolves aliases.
-    package static func applyFragments(in content: inout ReadFile<ServiceDefinition>) {
+    package static func applyFragments(in content: inout ParsedFile<ServiceDefinition>) {
         for fragment in content.fragments {
             guard let id = fragment.serviceID else { continue }
-            let own = content.items.firstIndex { $0.place == fragment.place }
+            let own = content.items.firstIndex { $0.qualifiedID == fragment.place }
             guard let index = own ?? index(of: id, in: content.items) else {
-                content.faults.append(
-                    FileFault(
+                content.errors.append(
+                    DefinitionError(
                         file: fragment.file, line: fragment.line,
                         cause: "no file defines a service with the ID \(id)",
                         remedy: "correct service_id, or define the service"))
@@ -53,8 +53,9 @@ extension ServiceDefinition {
             content.items[index].checks = Array(checks.prefix(maxChecks))
             guard checks.count > maxChecks else { continue }
             let cause = "\(services[index].title) has \(checks.count) checks"
-            let fault = FileFault(cause: cause, remedy: "use at most \(maxChecks) per service")
-            content.faults.append(fault)
+            let fault = DefinitionError(
+                cause: cause, remedy: "use at most \(maxChecks) per service")
+            content.errors.append(fault)
             content.items[index].checks.append(
                 CheckDefinition(
                     id: "rejected:\(services[index].localID)", name: "rejected check",

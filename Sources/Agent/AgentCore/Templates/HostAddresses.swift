@@ -25,7 +25,7 @@ final class HostAddresses: Sendable {
     }
 
     /// Returns the cached addresses of a host, and starts a lookup if they are missing or stale.
-    func addresses(of host: String) -> Answer<[String]> {
+    func addresses(of host: String) -> LookupResult<[String]> {
         let now = ContinuousClock.now
         let (known, asks) = entries.withLock { entries -> ([String]?, Bool) in
             guard let entry = entries[host] else {
@@ -39,11 +39,11 @@ final class HostAddresses: Sendable {
             }
             return (entry.addresses, isDue)
         }
-        if asks { DispatchQueue.global().async { self.take(Self.ask(host), of: host) } }
-        return known.map(Answer.known) ?? .notYet
+        if asks { DispatchQueue.global().async { self.record(Self.resolve(host), of: host) } }
+        return known.map(LookupResult.known) ?? .notYet
     }
 
-    private func take(_ addresses: [String], of host: String) {
+    private func record(_ addresses: [String], of host: String) {
         let isNews = entries.withLock { entries in
             entries[host]?.isAsking = false
             defer { entries[host]?.addresses = addresses }
@@ -53,7 +53,7 @@ final class HostAddresses: Sendable {
     }
 
     /// Resolves a host name; returns an empty list on failure.
-    private static func ask(_ host: String) -> [String] {
+    private static func resolve(_ host: String) -> [String] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var first: UnsafeMutablePointer<addrinfo>?

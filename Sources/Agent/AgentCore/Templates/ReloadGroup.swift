@@ -1,4 +1,4 @@
-/// The state machine for the files that share a reload command. It does no I/O: `Publisher`
+/// The state machine for the files that share a reload command. It does no I/O: `FileDeployer`
 /// executes the step that `next` returns and reports the result.
 ///
 /// 1. Rendered files are installed, each subject to its own check command.
@@ -9,21 +9,21 @@ struct ReloadGroup {
     /// The next action.
     enum Step: Equatable {
         /// Install these files.
-        case place([String: [UInt8]])
+        case install([String: [UInt8]])
         /// Run the reload command.
         case reload
         /// Restore these files.
         case restore([String: [UInt8]])
         /// Wait until a file is rendered or this time is reached.
-        case rest(until: ContinuousClock.Instant?)
+        case wait(until: ContinuousClock.Instant?)
     }
 
     /// The result of installing a file.
-    enum Placing: Equatable {
+    enum InstallResult: Equatable {
         /// The file already had these contents.
         case unchanged
         /// The file was installed; `before` is its previous contents.
-        case placed(before: [UInt8]?)
+        case installed(before: [UInt8]?)
         case failed(String)
     }
 
@@ -33,18 +33,18 @@ struct ReloadGroup {
         case waiting
         /// The file is rendered, but not installed yet.
         case due
-        case inStep
+        case upToDate
         /// The file is installed, but the reload command has not succeeded since.
-        case placed
+        case installed
         case failed(String)
     }
 
     private struct File {
-        var wanted: [UInt8]?
+        var desired: [UInt8]?
         /// The contents that are known to be installed.
-        var placed: [UInt8]?
+        var installed: [UInt8]?
         /// The contents that the service last loaded.
-        var proven: [UInt8]?
+        var loaded: [UInt8]?
         var condition = Condition.waiting
         /// Incremented whenever the desired contents change.
         var version = 0
@@ -54,18 +54,18 @@ struct ReloadGroup {
     /// Exponential backoff after a failure.
     private struct Retry {
         private(set) var time: ContinuousClock.Instant?
-        private var pause = ReloadGroup.firstPause
+        private var backoff = ReloadGroup.initialBackoff
 
         func isDue(at now: ContinuousClock.Instant) -> Bool { time.map { now >= $0 } ?? true }
 
         mutating func fail(at now: ContinuousClock.Instant) {
-            time = now + pause
-            pause = min(pause * 2, ReloadGroup.longestPause)
+            time = now + backoff
+            backoff = min(backoff * 2, ReloadGroup.maxBackoff)
         }
     }
 
-    static let firstPause = Duration.seconds(1)
-    static let longestPause = Duration.seconds(60)
+    static let initialBackoff = Duration.seconds(1)
+    static let maxBackoff = Duration.seconds(60)
 
     private var files: [String: File] = [:]
     private let hasCommand: Bool
@@ -93,20 +93,20 @@ struct ReloadGroup {
 
     /// Sets a file's desired contents. New contents reset the backoff, because they may fix the
     /// failure.
-    mutating func want(_ contents: [UInt8], at path: String) {
+    mutating func setDesired(_ contents: [UInt8], at path: String) {
         var file = files[path] ?? File()
-        guard file.wanted != contents else { return }
-        file.wanted = contents
+        guard file.desired != contents else { return }
+        file.desired = contents
         file.version += 1
         file.retry = Retry()
-        file.condition = standing(of: file)
+        file.condition = normalCondition(of: file)
         files[path] = file
     }
 
     /// The status of a file that has not failed.
-    private func standing(of file: File) -> Condition {
-        if file.wanted != file.placed { return .due }
-        return hasCommand && file.wanted != file.proven ? .placed : .inStep
+    private func normalCondition(of file: File) -> Condition {
+        if file.desired != file.installed { return .due }
+        return hasCommand && file.desired != file.loaded ? .installed : .upToDate
     }
 
     /// Stops managing a file, which stays on disk.
@@ -116,34 +116,34 @@ struct ReloadGroup {
 
     func next(at now: ContinuousClock.Instant) -> Step {
         if isRestoring {
-            let old = files.compactMapValues { $0.proven != $0.placed ? $0.proven : nil }
+            let old = files.compactMapValues { $0.loaded != $0.installed ? $0.loaded : nil }
             return old.isEmpty ? .reload : .restore(old)
         }
-        let new = files.filter { $0.value.wanted != $0.value.placed }
-        let due = new.filter { $0.value.retry.isDue(at: now) }.compactMapValues(\.wanted)
-        if !due.isEmpty { return .place(due) }
+        let new = files.filter { $0.value.desired != $0.value.installed }
+        let due = new.filter { $0.value.retry.isDue(at: now) }.compactMapValues(\.desired)
+        if !due.isEmpty { return .install(due) }
         if needsReload, reloadRetry.isDue(at: now) { return .reload }
         let times = new.values.compactMap(\.retry.time) + (needsReload ? [reloadRetry.time] : [])
-        return .rest(until: times.compactMap { $0 }.min())
+        return .wait(until: times.compactMap { $0 }.min())
     }
 
     /// Records the results of installing these contents. The desired contents may have changed
     /// meanwhile.
-    mutating func placed(
-        _ contents: [String: [UInt8]], _ results: [String: Placing],
+    mutating func installed(
+        _ contents: [String: [UInt8]], _ results: [String: InstallResult],
         at now: ContinuousClock.Instant
     ) {
         for (path, result) in results {
             guard var file = files[path] else { continue }
             switch result {
             case .unchanged:
-                file.placed = contents[path]
-                file.proven = contents[path]
-                file.condition = needsReload ? .placed : .inStep
-            case .placed(let before):
-                file.proven = file.proven ?? before
-                file.placed = contents[path]
-                file.condition = hasCommand ? .placed : .inStep
+                file.installed = contents[path]
+                file.loaded = contents[path]
+                file.condition = needsReload ? .installed : .upToDate
+            case .installed(let before):
+                file.loaded = file.loaded ?? before
+                file.installed = contents[path]
+                file.condition = hasCommand ? .installed : .upToDate
                 if hasCommand {
                     needsReload = true
                     reloadRetry = Retry()
@@ -153,8 +153,8 @@ struct ReloadGroup {
                 file.retry.fail(at: now)
             }
             // Newer contents do not inherit the failure or backoff of these.
-            if file.wanted != contents[path] {
-                (file.condition, file.retry) = (standing(of: file), Retry())
+            if file.desired != contents[path] {
+                (file.condition, file.retry) = (normalCondition(of: file), Retry())
             }
             files[path] = file
         }
@@ -162,8 +162,8 @@ struct ReloadGroup {
 
     mutating func restored(_ paths: some Sequence<String>) {
         for path in paths {
-            let proven = files[path]?.proven
-            files[path]?.placed = proven
+            let proven = files[path]?.loaded
+            files[path]?.installed = proven
         }
     }
 
@@ -173,28 +173,29 @@ struct ReloadGroup {
             // The service is back on the old files. The new ones are retried after the backoff.
             isRestoring = false
             needsReload = false
-            for (path, file) in files where file.placed != nil && file.placed == file.wanted {
-                files[path]?.condition = .inStep
+            for (path, file) in files where file.installed != nil && file.installed == file.desired
+            {
+                files[path]?.condition = .upToDate
             }
             return
         }
         guard let failure else {
             needsReload = false
             reloadRetry = Retry()
-            for (path, file) in files where file.placed != nil {
-                files[path]?.proven = file.placed
-                if file.placed == file.wanted {
-                    files[path]?.condition = .inStep
+            for (path, file) in files where file.installed != nil {
+                files[path]?.loaded = file.installed
+                if file.installed == file.desired {
+                    files[path]?.condition = .upToDate
                     files[path]?.retry = Retry()
                 }
             }
             return
         }
-        for (path, file) in files where file.condition == .placed {
+        for (path, file) in files where file.condition == .installed {
             files[path]?.condition = .failed(failure)
             files[path]?.retry.fail(at: now)
         }
         reloadRetry.fail(at: now)
-        isRestoring = files.values.contains { $0.proven != nil && $0.proven != $0.placed }
+        isRestoring = files.values.contains { $0.loaded != nil && $0.loaded != $0.installed }
     }
 }

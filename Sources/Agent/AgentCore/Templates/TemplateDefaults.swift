@@ -19,35 +19,35 @@ package struct TemplateDefaults: DefinitionFragment {
 
     var isEmpty: Bool { wait == nil && left.isEmpty && right.isEmpty }
 
-    init(_ file: inout FileObject, path: String) throws(FileFault) {
+    init(_ file: inout FileObject, path: String) throws(DefinitionError) {
         self.path = path
         scope = PathName.directory(of: path)
         wait = try Wait(&file)
         guard let node = file.take("default_delimiters") else { return }
         var delimiters = try FileObject(node, "default_delimiters")
-        left = try delimiters.text("left") ?? ""
-        right = try delimiters.text("right") ?? ""
+        left = try delimiters.string("left") ?? ""
+        right = try delimiters.string("right") ?? ""
         try delimiters.finish()
     }
 }
 
 extension TemplateDefaults.Wait {
     /// Reads `wait: 5s:10s`, or an object with `min` and `max`; nil if the setting is absent.
-    init?(_ object: inout FileObject) throws(FileFault) {
+    init?(_ object: inout FileObject) throws(DefinitionError) {
         guard let node = object.take("wait"), !node.isBlank else { return nil }
         let times: [Duration?]
         if case .text(let text) = node.value {
             times = text.split(separator: ":").map { GoDuration.parse($0.filter { $0 != " " }) }
         } else {
             var wait = try FileObject(node, "wait")
-            let isEnabled = try wait.truth("enabled") ?? true
+            let isEnabled = try wait.bool("enabled") ?? true
             let minimum = try wait.duration("min") ?? .zero
             let maximum = try wait.duration("max")
             try wait.finish()
             times = !isEnabled ? [.zero] : maximum == nil ? [minimum] : [minimum, maximum]
         }
         guard let first = times.first ?? nil, times.count <= 2, let last = times.last ?? nil else {
-            throw FileFault(
+            throw DefinitionError(
                 line: node.line, cause: "wait is invalid", remedy: "write it as 5s:10s")
         }
         self.init(minimum: first, maximum: times.count == 2 ? last : first * 4)
@@ -60,7 +60,7 @@ extension TemplateDefinition {
     }
 
     /// A template's own settings take precedence, then its file's, then those of later files.
-    package static func applyFragments(in content: inout ReadFile<TemplateDefinition>) {
+    package static func applyFragments(in content: inout ParsedFile<TemplateDefinition>) {
         for index in content.items.indices {
             var template = content.items[index]
             let own = content.fragments.filter { $0.path == template.origin }

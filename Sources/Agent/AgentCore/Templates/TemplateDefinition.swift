@@ -2,7 +2,7 @@ import GoTemplate
 import TemplateFunctions
 
 /// The definition of a file to render from a template.
-package struct TemplateDefinition: Described {
+package struct TemplateDefinition: Definition {
     package typealias Fragment = TemplateDefaults
 
     /// A template file, or inline contents.
@@ -98,7 +98,7 @@ extension TemplateDefinition {
 
 extension TemplateDefinition {
     /// Creates a definition for `kvagent render`, which writes no file.
-    package init(file: String, dialect: String?, prefix: String) throws(FileFault) {
+    package init(file: String, dialect: String?, prefix: String) throws(DefinitionError) {
         self.init(.file(file), destination: file)
         self.prefix = prefix
         guard let dialect else {
@@ -106,7 +106,7 @@ extension TemplateDefinition {
             return
         }
         guard let known = ConfigurationTemplate.Dialect(rawValue: dialect) else {
-            throw FileFault(
+            throw DefinitionError(
                 cause: "unknown dialect \(dialect)", remedy: "use consul-template or confd")
         }
         self.dialect = known

@@ -10,29 +10,29 @@ import TemplateFunctions
 /// templates read it.
 package actor TemplateEngine {
     /// Why a file is not rendered.
-    private enum Trouble: Equatable {
+    private enum Problem: Equatable {
         /// Data is missing that may still appear.
-        case lack(String)
+        case missingData(String)
         /// The template fails with the current values.
         case fault(String)
 
         var text: String {
             switch self {
-            case .lack(let text), .fault(let text): text
+            case .missingData(let text), .fault(let text): text
             }
         }
     }
 
     private struct Watched {
         var definition: TemplateDefinition
-        var template: TemplateText
-        var questions: Set<Question> = []
+        var template: LoadedTemplate
+        var dependencies: Set<TemplateDependency> = []
         /// The services that had an instance in service at the last rendering.
         var served: Set<String> = []
-        var trouble: Trouble? {
-            didSet { if trouble != oldValue { troubleCount += 1 } }
+        var problem: Problem? {
+            didSet { if problem != oldValue { problemCount += 1 } }
         }
-        private(set) var troubleCount = 0
+        private(set) var problemCount = 0
         /// True from the start of a rendering until the deployer has received the result.
         var isRendering = false
         /// Whether the template has been rendered once. As in consul-template, `wait` applies from
@@ -45,51 +45,51 @@ package actor TemplateEngine {
 
     /// Changes within this window are batched, such as a transaction's keys or instances that start
     /// together.
-    private static let gatherTime = Duration.milliseconds(20)
-    private static let filePause = Duration.seconds(5)
+    private static let batchWindow = Duration.milliseconds(20)
+    private static let filePollInterval = Duration.seconds(5)
 
     private let client: KVClient
     private let machine: ServiceDefinition.Machine
-    private let stateFolder: String
+    private let stateDirectory: String
     private let log: Logger
     private var templates: [String: Watched] = [:]
-    private var keys = KnownKeys()
+    private var keys = KeyCache()
     private var directory: ServiceDirectory?
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
-    private var publishers: [TemplateDefinition.Action?: (Publisher, Task<Void, Never>)] = [:]
+    private var deployers: [TemplateDefinition.Action?: (FileDeployer, Task<Void, Never>)] = [:]
     private let wakeups = Wakeups()
     /// This node's identity as a rollout subscriber.
-    private let instance: InstanceIdentity
-    private var accounts: [[UInt8]: Account] = [:]
+    private let subscriber: Subscriber
+    private var reporting: [[UInt8]: Reporting] = [:]
     private var hosts = HostAddresses()
 
     /// The rollout status reporting for one prefix that templates read.
-    private struct Account {
-        let reports: InstanceReports
-        var values = ValueAccount()
+    private struct Reporting {
+        let reports: SubscriberStatusReporter
+        var values = RolloutFeedback()
     }
 
     package init(
         _ client: KVClient, on machine: ServiceDefinition.Machine, labels: [String: String] = [:],
-        stateFolder: String, log: Logger
+        stateDirectory: String, log: Logger
     ) {
-        instance = InstanceIdentity(name: machine.node, labels: labels)
+        subscriber = Subscriber(name: machine.node, labels: labels)
         self.client = client
         self.machine = machine
-        self.stateFolder = stateFolder
+        self.stateDirectory = stateDirectory
         self.log = log
     }
 
     /// Runs until the task is cancelled.
     package func run() async {
-        hosts = HostAddresses { host in Task { await self.heard(host: host) } }
+        hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         await withTaskGroup { group in
             group.addTask { await self.renderAll() }
             group.addTask { await self.watchFiles() }
-            group.addTask { await self.tellAccounts() }
+            group.addTask { await self.reportStatuses() }
         }
         for task in followers.values { task.cancel() }
-        for (_, task) in publishers.values { task.cancel() }
+        for (_, task) in deployers.values { task.cancel() }
     }
 
     // MARK: - Definitions and changes
@@ -100,43 +100,43 @@ package actor TemplateEngine {
             definitions.map { ($0.destination, $0) }, uniquingKeysWith: { first, _ in first })
         for (path, watched) in templates where wanted[path] == nil {
             templates[path] = nil
-            await publishers[watched.definition.reload]?.0.forget(path)
+            await deployers[watched.definition.reload]?.0.forget(path)
         }
         for (path, definition) in wanted where templates[path]?.definition != definition {
             if let earlier = templates[path]?.definition, earlier.reload != definition.reload {
-                await publishers[earlier.reload]?.0.forget(path)
+                await deployers[earlier.reload]?.0.forget(path)
             }
-            templates[path] = Watched(definition: definition, template: TemplateText(definition))
-            mark(path)
+            templates[path] = Watched(definition: definition, template: LoadedTemplate(definition))
+            markDirty(path)
         }
     }
 
     /// Updates the service directory, and schedules the templates that depend on the changed
     /// services.
-    package func heard(_ directory: ServiceDirectory, changed: Set<String>) {
+    package func instancesChanged(_ directory: ServiceDirectory, changed: Set<String>) {
         let isFirst = self.directory == nil
         self.directory = directory
         for (path, watched) in templates
-        where isFirst || watched.questions.contains(where: { $0.isAbout(changed) }) {
-            mark(path)
+        where isFirst || watched.dependencies.contains(where: { $0.isAffected(changed) }) {
+            markDirty(path)
         }
     }
 
-    private func heard(_ notice: RangeNotice, of prefix: [UInt8]) {
+    private func keysChanged(_ update: RangeUpdate, of prefix: [UInt8]) {
         let isFirst = !keys.prefixes.contains(prefix)
-        let changed = keys.take(notice, of: prefix)
+        let changed = keys.apply(update, of: prefix)
         for (path, watched) in templates
         where isFirst
-            && watched.questions.contains(where: { $0.prefix?.starts(with: prefix) == true })
-            || watched.questions.contains(where: { $0.isAbout(changed) })
+            && watched.dependencies.contains(where: { $0.prefix?.starts(with: prefix) == true })
+            || watched.dependencies.contains(where: { $0.isAffected(changed) })
         {
-            mark(path)
+            markDirty(path)
         }
     }
 
-    private func heard(host: String) {
-        for (path, watched) in templates where watched.questions.contains(.host(host)) {
-            mark(path)
+    private func addressesChanged(host: String) {
+        for (path, watched) in templates where watched.dependencies.contains(.host(host)) {
+            markDirty(path)
         }
     }
 
@@ -144,27 +144,29 @@ package actor TemplateEngine {
     /// addresses, which have no change notification.
     private func watchFiles() async {
         let wakeups = Wakeups()
-        let notices = FileNotices(wakeups)
+        let notices = InotifyWatcher(wakeups)
         wakeups.wake()
         for await _ in wakeups {
-            wakeups.wake(at: .now + Self.filePause)
-            for folder in Set(templates.values.flatMap(\.template.folders)) { notices.add(folder) }
-            for case .host(let name) in Set(templates.values.flatMap(\.questions)) {
+            wakeups.wake(at: .now + Self.filePollInterval)
+            for directory in Set(templates.values.flatMap(\.template.directories)) {
+                notices.add(directory)
+            }
+            for case .host(let name) in Set(templates.values.flatMap(\.dependencies)) {
                 _ = hosts.addresses(of: name)
             }
             for path in Array(templates.keys) where templates[path]?.template.hasChanged() == true {
-                mark(path)
+                markDirty(path)
             }
         }
     }
 
-    private func mark(_ path: String) {
+    private func markDirty(_ path: String) {
         guard let watched = templates[path] else { return }
         let now = ContinuousClock.now
         let since = watched.dirtySince ?? now
         let quietTime = watched.hasRendered ? watched.definition.quietTime : .zero
-        let quiet = now + max(quietTime, Self.gatherTime)
-        let latest = since + max(watched.definition.longestWait, quietTime, Self.gatherTime)
+        let quiet = now + max(quietTime, Self.batchWindow)
+        let latest = since + max(watched.definition.longestWait, quietTime, Self.batchWindow)
         templates[path]?.dirtySince = since
         templates[path]?.due = min(quiet, latest)
         wakeups.wake()
@@ -193,44 +195,44 @@ package actor TemplateEngine {
         let view = TemplateView(
             watched.template.effectiveDefinition, keys, directory, hosts, on: machine)
         let outcome = watched.template.render(view)
-        templates[path]?.questions = view.questions
-        templates[path]?.template.reads(view.questions)
+        templates[path]?.dependencies = view.dependencies
+        templates[path]?.template.track(view.dependencies)
         switch outcome {
         case .waiting(let calls):
             let keys = watched.definition.keys.joined(separator: ", ")
-            templates[path]?.trouble = .lack(
+            templates[path]?.problem = .missingData(
                 "waiting for " + calls.joined(separator: ", ")
                     + (keys.isEmpty ? "" : "; its `keys` setting limits it to \(keys)"))
         case .failed(let fault):
-            let trouble = Trouble.fault("\(fault)")
-            if watched.trouble != trouble { log.error("\(fault)") }
-            templates[path]?.trouble = trouble
+            let trouble = Problem.fault("\(fault)")
+            if watched.problem != trouble { log.error("\(fault)") }
+            templates[path]?.problem = trouble
         case .complete(let contents, let files):
-            let served = servedServices(view.questions)
+            let served = servedServices(view.dependencies)
             let lost = watched.served.subtracting(served)
             guard lost.isEmpty || watched.definition.allowsEmptyServices else {
                 let names = lost.sorted().joined(separator: ", ")
-                let trouble = Trouble.lack(
+                let trouble = Problem.missingData(
                     "no instance of \(names) is healthy; keeping the previous file")
-                if watched.trouble != trouble {
+                if watched.problem != trouble {
                     log.warning("\(trouble.text)", metadata: ["file": "\(path)"])
                 }
-                templates[path]?.trouble = trouble
+                templates[path]?.problem = trouble
                 return
             }
             templates[path]?.served = served
             templates[path]?.hasRendered = true
-            templates[path]?.trouble = nil
-            await publisher(for: watched.definition).publish(
+            templates[path]?.problem = nil
+            await deployer(for: watched.definition).deploy(
                 contents, watched.definition, redactor: view.redactor)
             for file in files {
                 let definition = TemplateDefinition(file)
-                await publisher(for: definition).publish(file.contents, definition)
+                await deployer(for: definition).deploy(file.contents, definition)
             }
         }
     }
 
-    private func servedServices(_ questions: Set<Question>) -> Set<String> {
+    private func servedServices(_ questions: Set<TemplateDependency>) -> Set<String> {
         var served: Set<String> = []
         for case .service(let name) in questions
         where directory?.instances(matching: name).contains(where: \.status.isInService) == true {
@@ -239,12 +241,13 @@ package actor TemplateEngine {
         return served
     }
 
-    private func publisher(for definition: TemplateDefinition) -> Publisher {
-        if let (publisher, _) = publishers[definition.reload] { return publisher }
-        let name = definition.reload.map { TextHash.of($0.words.joined(separator: "\0")) } ?? 0
-        let publisher = Publisher(
-            definition.reload, marker: "\(stateFolder)/reload-\(String(name, radix: 16))", log: log)
-        publishers[definition.reload] = (publisher, Task { await publisher.run() })
+    private func deployer(for definition: TemplateDefinition) -> FileDeployer {
+        if let (publisher, _) = deployers[definition.reload] { return publisher }
+        let name = definition.reload.map { StableHash.of($0.words.joined(separator: "\0")) } ?? 0
+        let publisher = FileDeployer(
+            definition.reload, marker: "\(stateDirectory)/reload-\(String(name, radix: 16))",
+            log: log)
+        deployers[definition.reload] = (publisher, Task { await publisher.run() })
         return publisher
     }
 
@@ -252,7 +255,7 @@ package actor TemplateEngine {
 
     /// Watches the prefixes that templates read, without overlap.
     private func followKeys() {
-        let asked = Set(templates.values.flatMap(\.questions).compactMap(\.prefix))
+        let asked = Set(templates.values.flatMap(\.dependencies).compactMap(\.prefix))
         let needed = asked.filter { prefix in
             !asked.contains { $0 != prefix && prefix.starts(with: $0) }
         }
@@ -269,48 +272,48 @@ package actor TemplateEngine {
             task.cancel()
             followers[prefix] = nil
             keys.forget(prefix)
-            if let account = accounts.removeValue(forKey: prefix) {
+            if let account = reporting.removeValue(forKey: prefix) {
                 Task { await account.reports.end() }
             }
         }
     }
 
     private func follow(_ prefix: [UInt8]) async {
-        let reports = InstanceReports(
-            client, of: instance, range: String(decoding: prefix, as: UTF8.self))
-        accounts[prefix] = Account(reports: reports)
-        for await notice in client.followForever(prefix, as: instance, reports, log: log) {
-            switch notice {
+        let reports = SubscriberStatusReporter(
+            client, of: subscriber, range: String(decoding: prefix, as: UTF8.self))
+        reporting[prefix] = Reporting(reports: reports)
+        for await update in client.followForever(prefix, as: subscriber, reports, log: log) {
+            switch update {
             case .state(_, let revision), .changes(_, let revision):
-                accounts[prefix]?.values.heard(revision)
+                reporting[prefix]?.values.recordUpdate(revision)
             case .interrupted, .resumed: break
             }
-            heard(notice, of: prefix)
+            keysChanged(update, of: prefix)
         }
     }
 
     /// Reports to the cluster whether templates applied or rejected the values that they received.
-    private func tellAccounts() async {
+    private func reportStatuses() async {
         while !Task.isCancelled {
-            for prefix in Array(accounts.keys) { await tellAccount(of: prefix) }
+            for prefix in Array(reporting.keys) { await reportStatus(of: prefix) }
             try? await Task.sleep(for: .seconds(1))
         }
     }
 
-    private func tellAccount(of prefix: [UInt8]) async {
-        guard let account = accounts[prefix], account.values.revision > 0,
+    private func reportStatus(of prefix: [UInt8]) async {
+        guard let account = reporting[prefix], account.values.revision > 0,
             let files = await fileStates(readingFrom: prefix),
             // An update may have arrived while the deployers were queried.
-            accounts[prefix]?.values.news == account.values.news
+            reporting[prefix]?.values.updateCount == account.values.updateCount
         else { return }
         do throws(KVClientError) {
             switch account.values.report(files) {
-            case .runs(let revision): try await account.reports.runs(revision)
-            case .refuses(let reason, let revision):
-                try await account.reports.refuses(reason, at: revision)
+            case .applied(let revision): try await account.reports.reportApplied(revision: revision)
+            case .failed(let reason, let revision):
+                try await account.reports.reportFailure(reason, at: revision)
             case nil: break
             }
-            accounts[prefix]?.values.settle(files, account.values.news)
+            reporting[prefix]?.values.settle(files, account.values.updateCount)
         } catch {
             log.info("cannot report the templates' rollout status: \(error)")
         }
@@ -320,22 +323,22 @@ package actor TemplateEngine {
     /// updated.
     private func fileStates(
         readingFrom prefix: [UInt8]
-    ) async -> [String: ValueAccount.FileState]? {
-        var states: [String: ValueAccount.FileState] = [:]
+    ) async -> [String: RolloutFeedback.FileState]? {
+        var states: [String: RolloutFeedback.FileState] = [:]
         for (path, watched) in templates
-        where watched.questions.contains(where: { $0.prefix?.starts(with: prefix) == true }) {
+        where watched.dependencies.contains(where: { $0.prefix?.starts(with: prefix) == true }) {
             guard watched.due == nil, !watched.isRendering else { return nil }
-            switch watched.trouble {
+            switch watched.problem {
             case .fault(let text):
-                states[path] = .failed(.init(text: text, attempt: watched.troubleCount))
-            case .lack: states[path] = .lacking
+                states[path] = .failed(.init(text: text, attempt: watched.problemCount))
+            case .missingData: states[path] = .missingData
             case nil:
-                guard let publisher = publishers[watched.definition.reload]?.0 else { return nil }
+                guard let publisher = deployers[watched.definition.reload]?.0 else { return nil }
                 switch await publisher.condition(of: path) {
-                case (.waiting, _), (.due, _), (.placed, _): return nil
+                case (.waiting, _), (.due, _), (.installed, _): return nil
                 case (.failed(let reason), let version):
                     states[path] = .failed(.init(text: reason, attempt: version))
-                case (.inStep, _): states[path] = .inStep
+                case (.upToDate, _): states[path] = .upToDate
                 }
             }
         }
@@ -348,7 +351,7 @@ package actor TemplateEngine {
     package struct Status: Sendable {
         package let path: String
         /// Whether the file is up to date and has been reloaded.
-        package let isInStep: Bool
+        package let isUpToDate: Bool
         /// The status in words, or the reason for a failure.
         package let text: String
     }
@@ -358,21 +361,21 @@ package actor TemplateEngine {
         get async {
             var status: [Status] = []
             for (path, watched) in templates.sorted(by: { $0.key < $1.key }) {
-                if let trouble = watched.trouble {
-                    status.append(Status(path: path, isInStep: false, text: trouble.text))
+                if let trouble = watched.problem {
+                    status.append(Status(path: path, isUpToDate: false, text: trouble.text))
                     continue
                 }
                 let condition =
-                    await publishers[watched.definition.reload]?.0.condition(of: path).0 ?? .waiting
+                    await deployers[watched.definition.reload]?.0.condition(of: path).0 ?? .waiting
                 let text: String
                 switch condition {
                 case .waiting: text = "not rendered yet"
                 case .due: text = "installing a new file"
-                case .inStep: text = "up to date"
-                case .placed: text = "installed; waiting for the reload command"
+                case .upToDate: text = "up to date"
+                case .installed: text = "installed; waiting for the reload command"
                 case .failed(let reason): text = reason
                 }
-                status.append(Status(path: path, isInStep: condition == .inStep, text: text))
+                status.append(Status(path: path, isUpToDate: condition == .upToDate, text: text))
             }
             return status
         }

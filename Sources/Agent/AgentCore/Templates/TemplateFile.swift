@@ -3,31 +3,31 @@ import TemplateFunctions
 /// A file of template definitions, with the setting names of consul-template or confd.
 package struct TemplateFile {
     /// The definitions, before top-level defaults are applied.
-    private(set) var unresolvedContent = ReadFile<TemplateDefinition>()
+    private(set) var unresolvedContent = ParsedFile<TemplateDefinition>()
     private let path: String
 
     /// The definitions, with only this file's top-level defaults applied.
-    package var content: ReadFile<TemplateDefinition> {
+    package var content: ParsedFile<TemplateDefinition> {
         var content = unresolvedContent
         TemplateDefinition.applyFragments(in: &content)
         return content
     }
 
     /// The supported file extensions.
-    package static let endings = [".yaml", ".yml", ".json", ".toml", ".hcl"]
+    package static let extensions = [".yaml", ".yml", ".json", ".toml", ".hcl"]
     /// consul-template's settings for its own process and its connection to Consul. They are
     /// ignored, because the agent has flags instead.
-    private static let aboutTheTool = [
+    private static let ignoredSettings = [
         "consul", "log_level", "log_file", "syslog", "pid_file", "max_stale", "block_query_wait",
         "reload_signal", "kill_signal", "dump_signal", "deduplicate", "token", "auth", "ssl",
         "retry", "once", "parse_only", "template_error_fatal", "err_on_failed_lookup", "telemetry",
     ]
-    private static let usualTimeout = Duration.seconds(30)
+    private static let defaultTimeout = Duration.seconds(30)
 
     /// Parses a file, whose name determines the format.
     package init(_ bytes: [UInt8], path: String) {
         self.path = path
-        do throws(FileFault) {
+        do throws(DefinitionError) {
             var file = try FileObject(FileNode.read(bytes, name: path), "the file")
             let templates = ["template", "templates"].flatMap { file.elements($0) }
             let hasGlobalSettings = !file.remainingNames.isEmpty
@@ -36,7 +36,7 @@ package struct TemplateFile {
                 let cause = "the file defines no template"
                 // consul-template's packages install files that hold only comments.
                 guard path.hasSuffix(".hcl") else {
-                    throw FileFault(
+                    throw DefinitionError(
                         cause: cause,
                         remedy: "write `template:` and below it source and destination"
                     )
@@ -44,20 +44,20 @@ package struct TemplateFile {
                 unresolvedContent.warnings.append(.warning(cause: cause))
             }
             for node in templates {
-                do throws(FileFault) {
+                do throws(DefinitionError) {
                     var template = try FileObject(node, "a template")
                     unresolvedContent.items.append(try read(&template))
                 } catch {
-                    unresolvedContent.faults.append(error)
+                    unresolvedContent.errors.append(error)
                 }
             }
         } catch {
-            unresolvedContent.faults.append(error)
+            unresolvedContent.errors.append(error)
         }
     }
 
-    private mutating func readGlobalSettings(_ file: inout FileObject) throws(FileFault) {
-        _ = file.discard(Self.aboutTheTool)
+    private mutating func readGlobalSettings(_ file: inout FileObject) throws(DefinitionError) {
+        _ = file.discard(Self.ignoredSettings)
         for member in file.discard(["vault", "nomad"]) {
             unresolvedContent.warnings.append(
                 .warning(
@@ -67,13 +67,13 @@ package struct TemplateFile {
         }
         if let node = file.take("exec") {
             var exec = try FileObject(node, "exec")
-            if try exec.truth("enabled") != false, exec.take("command")?.isBlank == false {
-                var fault = FileFault(
+            if try exec.bool("enabled") != false, exec.take("command")?.isBlank == false {
+                var fault = DefinitionError(
                     line: node.line,
                     cause: "a top-level exec is not supported: the agent supervises no process",
                     remedy: "run the program as a service, and reload it with a template's command")
-                fault.isRefusal = true
-                unresolvedContent.faults.append(fault)
+                fault.requiresTrust = true
+                unresolvedContent.errors.append(fault)
             }
         }
         let defaults = try TemplateDefaults(&file, path: path)
@@ -81,31 +81,32 @@ package struct TemplateFile {
         if !defaults.isEmpty { unresolvedContent.fragments.append(defaults) }
     }
 
-    private func read(_ object: inout FileObject) throws(FileFault) -> TemplateDefinition {
+    private func read(_ object: inout FileObject) throws(DefinitionError) -> TemplateDefinition {
         let usesConfdNames = object.remainingNames.contains("src")
         let source = try source(&object)
-        guard let destination = try object.nonEmptyText("destination", "dest") else {
-            throw FileFault(line: object.line, cause: "destination is missing")
+        guard let destination = try object.nonEmptyString("destination", "dest") else {
+            throw DefinitionError(line: object.line, cause: "destination is missing")
         }
         var template = TemplateDefinition(source, destination: resolved(destination))
         template.origin = path
         try readDialect(&object, &template, usesConfdNames: usesConfdNames)
         template.deniedFunctions =
-            try (object.texts("function_denylist") ?? [])
-            + (object.texts("function_blacklist") ?? [])
-        template.sandbox = try object.nonEmptyText("sandbox_path").map(resolved)
-        template.left = try object.text("left_delimiter") ?? ""
-        template.right = try object.text("right_delimiter") ?? ""
-        template.failsOnMissingKey = try object.truth("error_on_missing_key") ?? false
-        template.prefix = try object.text("prefix") ?? ""
-        template.keys = try object.texts("keys") ?? []
+            try (object.strings("function_denylist") ?? [])
+            + (object.strings("function_blacklist") ?? [])
+        template.sandbox = try object.nonEmptyString("sandbox_path").map(resolved)
+        template.left = try object.string("left_delimiter") ?? ""
+        template.right = try object.string("right_delimiter") ?? ""
+        template.failsOnMissingKey = try object.bool("error_on_missing_key") ?? false
+        template.prefix = try object.string("prefix") ?? ""
+        template.keys = try object.strings("keys") ?? []
         template.check = try action(&object, ["check", "check_cmd"])?
-            .expanding("src", to: PlacedFile.stagedMark).expanding("dest", to: template.destination)
+            .expanding("src", to: FileInstaller.stagedPlaceholder).expanding(
+                "dest", to: template.destination)
         template.reload = try reload(&object, destination: template.destination)
         template.access = try access(&object)
-        template.keepsBackup = try object.truth("backup") ?? false
-        template.isWrittenInPlace = try object.truth("in_place") ?? false
-        template.allowsEmptyServices = try object.truth("allow_empty") ?? false
+        template.keepsBackup = try object.bool("backup") ?? false
+        template.isWrittenInPlace = try object.bool("in_place") ?? false
+        template.allowsEmptyServices = try object.bool("allow_empty") ?? false
         if let wait = try TemplateDefaults.Wait(&object) { template.apply(wait) }
         // Directories are always created, and errors never stop the agent.
         for name in ["create_dest_dirs", "error_fatal"] { _ = object.take(name) }
@@ -117,16 +118,16 @@ package struct TemplateFile {
 
     private func source(
         _ object: inout FileObject
-    ) throws(FileFault) -> TemplateDefinition.Source {
-        let contents = try object.text("contents")
-        let file = try object.nonEmptyText("source", "src")
+    ) throws(DefinitionError) -> TemplateDefinition.Source {
+        let contents = try object.string("contents")
+        let file = try object.nonEmptyString("source", "src")
         switch (file, contents) {
         case (let file?, nil), (let file?, ""):
             return .file(path.hasSuffix(".toml") ? besideConfd(file) : resolved(file))
         case (nil, let contents?): return .text(contents)
-        case (nil, nil): throw FileFault(line: object.line, cause: "source is missing")
+        case (nil, nil): throw DefinitionError(line: object.line, cause: "source is missing")
         case (.some, .some):
-            throw FileFault(
+            throw DefinitionError(
                 line: object.line, cause: "both source and contents are set", remedy: "remove one")
         }
     }
@@ -154,10 +155,10 @@ package struct TemplateFile {
 
     private func readDialect(
         _ object: inout FileObject, _ template: inout TemplateDefinition, usesConfdNames: Bool
-    ) throws(FileFault) {
-        if let name = try object.text("dialect") {
+    ) throws(DefinitionError) {
+        if let name = try object.string("dialect") {
             guard let dialect = ConfigurationTemplate.Dialect(rawValue: name) else {
-                throw FileFault(
+                throw DefinitionError(
                     line: object.line, cause: "unknown dialect \(name)",
                     remedy: "use consul-template or confd")
             }
@@ -178,20 +179,20 @@ package struct TemplateFile {
 
     private func action(
         _ object: inout FileObject, _ names: [String]
-    ) throws(FileFault) -> TemplateDefinition.Action? {
+    ) throws(DefinitionError) -> TemplateDefinition.Action? {
         for name in names {
-            guard let words = try object.texts(name), !words.joined().isEmpty else { continue }
+            guard let words = try object.strings(name), !words.joined().isEmpty else { continue }
             // A single string is a shell command; a list is a program with its arguments.
             return TemplateDefinition.Action(
                 words: words.count == 1 ? ["/bin/sh", "-c", words[0]] : words,
-                timeout: Self.usualTimeout)
+                timeout: Self.defaultTimeout)
         }
         return nil
     }
 
     private func reload(
         _ object: inout FileObject, destination: String
-    ) throws(FileFault) -> TemplateDefinition.Action? {
+    ) throws(DefinitionError) -> TemplateDefinition.Action? {
         var reload = try action(&object, ["command", "reload"])
         if reload == nil {
             reload = try action(&object, ["reload_cmd"])?
@@ -218,12 +219,12 @@ package struct TemplateFile {
 
     private func access(
         _ object: inout FileObject
-    ) throws(FileFault) -> TemplateDefinition.Access {
+    ) throws(DefinitionError) -> TemplateDefinition.Access {
         var access = TemplateDefinition.Access()
         for name in ["perms", "mode"] {
-            guard let text = try object.nonEmptyText(name) else { continue }
+            guard let text = try object.nonEmptyString(name) else { continue }
             guard let mode = UInt32(text.trimmingPrefix("0o"), radix: 8), mode <= 0o7777 else {
-                throw FileFault(
+                throw DefinitionError(
                     line: object.line, cause: "\(name) has the invalid mode \"\(text)\"",
                     remedy: "write it in octal, as in chmod: 0644")
             }
@@ -236,8 +237,10 @@ package struct TemplateFile {
     }
 
     /// A name takes precedence over a number. As in `chown`, -1 means unchanged.
-    private func owner(_ object: inout FileObject, _ names: [String]) throws(FileFault) -> String? {
-        try names.map { name throws(FileFault) in try object.nonEmptyText(name) }
+    private func owner(_ object: inout FileObject, _ names: [String]) throws(DefinitionError)
+        -> String?
+    {
+        try names.map { name throws(DefinitionError) in try object.nonEmptyString(name) }
             .compactMap { $0 }.first { $0 != "-1" }
     }
 }

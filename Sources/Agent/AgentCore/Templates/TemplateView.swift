@@ -8,7 +8,7 @@ import TemplateFunctions
 final class TemplateView: TemplateData {
     private static let slash = UInt8(ascii: "/")
 
-    private let keys: KnownKeys
+    private let keys: KeyCache
     /// Nil until the instances have been read from the store.
     private let directory: ServiceDirectory?
     private let machine: ServiceDefinition.Machine
@@ -19,12 +19,12 @@ final class TemplateView: TemplateData {
     /// confd normalizes the slashes in the keys that it reads.
     private let normalizesKeys: Bool
     private let sandbox: String?
-    private(set) var questions: Set<Question> = []
+    private(set) var dependencies: Set<TemplateDependency> = []
     /// Collects the values that the template has read.
     private(set) var redactor = ValueRedactor()
 
     init(
-        _ definition: TemplateDefinition, _ keys: KnownKeys, _ directory: ServiceDirectory?,
+        _ definition: TemplateDefinition, _ keys: KeyCache, _ directory: ServiceDirectory?,
         _ hosts: HostAddresses, on machine: ServiceDefinition.Machine
     ) {
         self.hosts = hosts
@@ -47,20 +47,20 @@ final class TemplateView: TemplateData {
 
     // MARK: - Keys
 
-    func pair(under key: [UInt8]) -> Answer<StoredPair?> {
+    func pair(under key: [UInt8]) -> LookupResult<StoredPair?> {
         guard scope.contains(key) else { return .known(nil) }
-        let answer = pair(at: base + key, shownAs: key)
-        guard normalizesKeys, !key.isEmpty, case .known(nil) = answer else { return answer }
+        let response = pair(at: base + key, shownAs: key)
+        guard normalizesKeys, !key.isEmpty, case .known(nil) = response else { return response }
         var doubledSlash = base + key
         doubledSlash.insert(Self.slash, at: doubledSlash.lastIndex(of: Self.slash) ?? 0)
         for spelling in [base + key + [Self.slash], doubledSlash] {
-            let answer = pair(at: spelling, shownAs: key, isOptional: true)
-            guard case .known(nil) = answer else { return answer }
+            let response = pair(at: spelling, shownAs: key, isOptional: true)
+            guard case .known(nil) = response else { return response }
         }
         return .known(nil)
     }
 
-    func rootedPair(under key: [UInt8]) -> Answer<StoredPair?> {
+    func rootedPair(under key: [UInt8]) -> LookupResult<StoredPair?> {
         guard base.isEmpty, scope.contains(key) else { return .known(nil) }
         return pair(at: [Self.slash] + key, shownAs: [Self.slash] + key, isOptional: true)
     }
@@ -69,8 +69,8 @@ final class TemplateView: TemplateData {
     ///   missing.
     private func pair(
         at stored: [UInt8], shownAs key: [UInt8], isOptional: Bool = false
-    ) -> Answer<StoredPair?> {
-        questions.insert(.key(stored))
+    ) -> LookupResult<StoredPair?> {
+        dependencies.insert(.key(stored))
         switch keys.pair(under: stored) {
         case .known(var pair):
             redactor.add(pair?.value ?? [])
@@ -81,25 +81,27 @@ final class TemplateView: TemplateData {
         }
     }
 
-    func pairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> {
-        let answer = pairs(startingWith: prefix, under: base)
-        guard normalizesKeys, case .known(let pairs) = answer else { return answer }
+    func pairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
+        let response = pairs(startingWith: prefix, under: base)
+        guard normalizesKeys, case .known(let pairs) = response else { return response }
         return .known(Self.normalized(pairs))
     }
 
-    func rootedPairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> {
+    func rootedPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
         guard base.isEmpty else { return .known([]) }
-        let answer = pairs(startingWith: prefix, under: [Self.slash])
-        guard case .known(var pairs) = answer else {
-            return keys.isDenied([Self.slash] + prefix) ? .known([]) : answer
+        let response = pairs(startingWith: prefix, under: [Self.slash])
+        guard case .known(var pairs) = response else {
+            return keys.isDenied([Self.slash] + prefix) ? .known([]) : response
         }
         for index in pairs.indices { pairs[index].key.insert(Self.slash, at: 0) }
         return .known(pairs)
     }
 
-    private func pairs(startingWith prefix: [UInt8], under base: [UInt8]) -> Answer<[StoredPair]> {
+    private func pairs(startingWith prefix: [UInt8], under base: [UInt8]) -> LookupResult<
+        [StoredPair]
+    > {
         let prefixes = scope.prefixes(under: prefix).map { base + $0 }
-        questions.formUnion(prefixes.map(Question.prefix))
+        dependencies.formUnion(prefixes.map(TemplateDependency.prefix))
         var visible: [StoredPair] = []
         for prefix in prefixes {
             switch keys.pairs(startingWith: prefix) {
@@ -130,8 +132,8 @@ final class TemplateView: TemplateData {
 
     // MARK: - Services
 
-    func services() -> Answer<[ServiceSummary]> {
-        questions.insert(.allServices)
+    func services() -> LookupResult<[ServiceSummary]> {
+        dependencies.insert(.allServices)
         guard let directory else { return .notYet }
         return .known(
             directory.names.map { name in
@@ -140,15 +142,15 @@ final class TemplateView: TemplateData {
             })
     }
 
-    func instances(of service: String) -> Answer<[TemplateFunctions.ServiceInstance]> {
-        questions.insert(.service(service))
+    func instances(of service: String) -> LookupResult<[TemplateFunctions.ServiceInstance]> {
+        dependencies.insert(.service(service))
         guard let directory else { return .notYet }
         return .known(
             directory.instances(matching: service).map { TemplateFunctions.ServiceInstance($0) })
     }
 
-    func nodes() -> Answer<[ServiceNode]> {
-        questions.insert(.allServices)
+    func nodes() -> LookupResult<[ServiceNode]> {
+        dependencies.insert(.allServices)
         guard let directory else { return .notYet }
         var nodes: [String: ServiceNode] = [:]
         for name in directory.names {
@@ -168,8 +170,8 @@ final class TemplateView: TemplateData {
 
     // MARK: - This node
 
-    func file(_ path: String) -> Answer<[UInt8]?> {
-        questions.insert(.file(path))
+    func file(_ path: String) -> LookupResult<[UInt8]?> {
+        dependencies.insert(.file(path))
         if let sandbox, let target = PathName.real(path) {
             guard let root = PathName.real(sandbox), root == "/" || target.hasPrefix(root + "/")
             else { return .refused("the file is outside sandbox_path; move it there") }
@@ -179,8 +181,8 @@ final class TemplateView: TemplateData {
         return .known(contents)
     }
 
-    func exists(_ path: String) -> Answer<Bool> {
-        questions.insert(.file(path))
+    func exists(_ path: String) -> LookupResult<Bool> {
+        dependencies.insert(.file(path))
         return .known(FileManager.default.fileExists(atPath: path))
     }
 
@@ -190,18 +192,18 @@ final class TemplateView: TemplateData {
         return value
     }
 
-    var now: Moment {
+    var now: ZonedTime {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
-        return Moment(seconds: Int64(time.tv_sec), nanoseconds: Int(time.tv_nsec))
+        return ZonedTime(seconds: Int64(time.tv_sec), nanoseconds: Int(time.tv_nsec))
     }
 
-    func addresses(of host: String) -> Answer<[String]> {
-        questions.insert(.host(host))
+    func addresses(of host: String) -> LookupResult<[String]> {
+        dependencies.insert(.host(host))
         return hosts.addresses(of: host)
     }
 
-    func interfaces() -> Answer<[InterfaceAddress]> { .known(NetworkInterfaces.addresses) }
+    func interfaces() -> LookupResult<[InterfaceAddress]> { .known(NetworkInterfaces.addresses) }
 }
 
 extension ServiceNode {

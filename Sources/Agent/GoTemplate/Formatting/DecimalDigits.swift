@@ -23,14 +23,14 @@ struct DecimalDigits {
         var point: Int?
         var exponent = 0
         let text = Array(value.magnitude.description.utf8)
-        for (place, letter) in text.enumerated() {
-            if letter == UInt8(ascii: ".") {
+        for (offset, character) in text.enumerated() {
+            if character == UInt8(ascii: ".") {
                 point = digits.count
-            } else if letter == UInt8(ascii: "e") {
-                exponent = Int(String(decoding: text[(place + 1)...], as: UTF8.self)) ?? 0
+            } else if character == UInt8(ascii: "e") {
+                exponent = Int(String(decoding: text[(offset + 1)...], as: UTF8.self)) ?? 0
                 break
             } else {
-                digits.append(letter - UInt8(ascii: "0"))
+                digits.append(character - UInt8(ascii: "0"))
             }
         }
         self.init(digits: digits, point: (point ?? digits.count) + exponent)

@@ -34,7 +34,7 @@ enum Escaping {
     private static func replace(
         _ text: [UInt8], _ maxBytes: Int, _ replacement: (UInt8) -> String?
     ) -> [UInt8] {
-        var out = BoundedText(maxBytes: maxBytes)
+        var out = BoundedBuffer(maxBytes: maxBytes)
         for byte in text {
             if let escaped = replacement(byte) {
                 out.append(escaped)
@@ -47,7 +47,7 @@ enum Escaping {
 
     /// Escapes the contents of a JavaScript string.
     static func script(_ text: [UInt8], _ maxBytes: Int) -> [UInt8] {
-        var out = BoundedText(maxBytes: maxBytes)
+        var out = BoundedBuffer(maxBytes: maxBytes)
         for character in Characters(text) {
             let scalar = character.scalar
             switch scalar {

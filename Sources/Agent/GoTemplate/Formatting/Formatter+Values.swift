@@ -4,19 +4,19 @@ extension Formatter {
     /// Writes a top-level value.
     mutating func write(_ value: Value, verb: UnicodeScalar) {
         guard let type = value.type else {
-            return verb == "v" || verb == "T" ? pad("<nil>") : remark(value, verb)
+            return verb == "v" || verb == "T" ? pad("<nil>") : writeBadVerb(value, verb)
         }
         switch verb {
         case "T": writeText(Array("\(type)".utf8))
-        case "p", "w": remark(value, verb)
+        case "p", "w": writeBadVerb(value, verb)
         default: write(value, verb: verb, depth: 0)
         }
     }
 
     /// Writes Go's `%!verb(type=value)` marker for a verb that does not apply to the value.
-    private mutating func remark(_ value: Value, _ verb: UnicodeScalar) {
-        isRemark = true
-        defer { isRemark = false }
+    private mutating func writeBadVerb(_ value: Value, _ verb: UnicodeScalar) {
+        isWritingBadVerb = true
+        defer { isWritingBadVerb = false }
         out.append("%!\(verb)(")
         if let type = value.type {
             out.append("\(type)=")
@@ -36,7 +36,7 @@ extension Formatter {
         case .null:
             out.append(flags.sharpV ? "interface {}(nil)" : "<nil>")
         case .bool(let isTrue):
-            verb == "t" || verb == "v" ? pad(isTrue ? "true" : "false") : remark(value, verb)
+            verb == "t" || verb == "v" ? pad(isTrue ? "true" : "false") : writeBadVerb(value, verb)
         case .integer(let number, _):
             writeInteger(number.magnitude, isNegative: number < 0, value, verb)
         case .unsigned(let number, _):
@@ -73,9 +73,9 @@ extension Formatter {
         _ write: (inout Formatter, Element) -> Void
     ) {
         out.append(flags.sharpV ? type + "{" : start)
-        for (place, element) in elements.enumerated() {
+        for (offset, element) in elements.enumerated() {
             if out.isFull { return }
-            if place > 0 { out.append(flags.sharpV ? ", " : " ") }
+            if offset > 0 { out.append(flags.sharpV ? ", " : " ") }
             write(&self, element)
         }
         out.append(flags.sharpV ? "}" : end)
@@ -84,7 +84,7 @@ extension Formatter {
     private mutating func write(
         _ object: any Object, _ value: Value, verb: UnicodeScalar, depth: Int
     ) {
-        if let text = object.text, !isRemark, !flags.sharpV,
+        if let text = object.text, !isWritingBadVerb, !flags.sharpV,
             ["v", "s", "x", "X", "q"].contains(verb)
         {
             return writeText(Array(text.utf8), .string(text), verb)
@@ -96,8 +96,8 @@ extension Formatter {
             if depth == 0 { out.append("&") }
         }
         out.append(flags.sharpV ? "\(name){" : "{")
-        for (place, field) in object.fields.enumerated() {
-            if place > 0 { out.append(flags.sharpV ? ", " : " ") }
+        for (offset, field) in object.fields.enumerated() {
+            if offset > 0 { out.append(flags.sharpV ? ", " : " ") }
             if flags.plusV || flags.sharpV { out.append("\(field.name):") }
             write(field.value, verb: verb, depth: depth + 1)
         }
@@ -134,7 +134,7 @@ extension Formatter {
         guard let precision = flags.precision else { return text }
         var characters = Characters(text)
         for _ in 0..<precision where characters.next() == nil { return text }
-        return Array(text[..<characters.place])
+        return Array(text[..<characters.offset])
     }
 
     private mutating func writeText(_ text: [UInt8]) { pad(truncated(text)) }
@@ -145,7 +145,7 @@ extension Formatter {
         case "v", "s": writeText(text)
         case "q": writeQuoted(text)
         case "x", "X": writeHexadecimal(text, isUpper: verb == "X")
-        default: remark(value, verb)
+        default: writeBadVerb(value, verb)
         }
     }
 
@@ -167,9 +167,9 @@ extension Formatter {
         let prefix = isUpper ? "0X" : "0x"
         let bytes = text.prefix(flags.precision ?? text.count)
         var written: [UInt8] = []
-        for (place, byte) in bytes.enumerated() {
-            if place > 0, flags.space { written.append(0x20) }
-            if flags.sharp, place == 0 || flags.space { written += prefix.utf8 }
+        for (offset, byte) in bytes.enumerated() {
+            if offset > 0, flags.space { written.append(0x20) }
+            if flags.sharp, offset == 0 || flags.space { written += prefix.utf8 }
             written += String(byte, radix: 16, digits: 2, uppercase: isUpper).utf8
         }
         pad(written)
@@ -191,7 +191,7 @@ extension Formatter {
         case "c": pad(String(scalar))
         case "q": pad(Quoting.quote(scalar, isASCII: flags.plus))
         case "U": writeUnicode(number, scalar)
-        default: remark(value, verb)
+        default: writeBadVerb(value, verb)
         }
     }
 
@@ -236,7 +236,7 @@ extension Formatter {
         case "f", "F", "e", "E":
             text = FloatText.text(
                 number, shape: verb == "F" ? "f" : verb, precision: flags.precision ?? 6)
-        default: return remark(.float(number), verb)
+        default: return writeBadVerb(.float(number), verb)
         }
         var digits = Array(text.utf8)
         var sign = UInt8(ascii: "+")

@@ -22,13 +22,13 @@ package struct Formatter {
     /// The maximum size of a value that an error message quotes.
     static let maxMessageBytes = 1_000
 
-    var out: BoundedText
+    var out: BoundedBuffer
     var flags = Flags()
     /// Whether a bad-verb marker is being written, in which values are formatted with `%v`.
-    var isRemark = false
+    var isWritingBadVerb = false
 
     /// Creates a formatter whose output stops one byte above `maxBytes`.
-    package init(maxBytes: Int) { out = BoundedText(maxBytes: maxBytes) }
+    package init(maxBytes: Int) { out = BoundedBuffer(maxBytes: maxBytes) }
 
     package var bytes: [UInt8] { out.bytes }
 
@@ -55,10 +55,10 @@ package struct Formatter {
     /// `print`: adds a space between two values unless one of them is a string.
     package mutating func print(_ values: [Value]) {
         var wasText = true
-        for (place, value) in values.enumerated() {
+        for (offset, value) in values.enumerated() {
             var isText = false
             if case .text = value { isText = true }
-            if place > 0, !isText, !wasText { out.append(byte: 0x20) }
+            if offset > 0, !isText, !wasText { out.append(byte: 0x20) }
             write(value, verb: "v")
             wasText = isText
         }
@@ -66,8 +66,8 @@ package struct Formatter {
 
     /// `println`: adds a space between all values, and a newline.
     mutating func printLine(_ values: [Value]) {
-        for (place, value) in values.enumerated() {
-            if place > 0 { out.append(byte: 0x20) }
+        for (offset, value) in values.enumerated() {
+            if offset > 0 { out.append(byte: 0x20) }
             write(value, verb: "v")
         }
         out.append(byte: 0x0a)
@@ -79,16 +79,16 @@ package struct Formatter {
     private struct Directive {
         let format: [UInt8]
         let arguments: [Value]
-        var place = 0
+        var offset = 0
         var argument = 0
         /// Whether an explicit argument index was used, which disables the check for extra
         /// arguments.
         var isReordered = false
-        var isGood = true
+        var isValid = true
         /// Whether an argument index such as `[3]` directly precedes the cursor.
-        var isBehindNumber = false
+        var isAfterIndex = false
 
-        var next: UInt8? { place < format.count ? format[place] : nil }
+        var next: UInt8? { offset < format.count ? format[offset] : nil }
 
         /// Consumes a decimal number.
         mutating func takeNumber() -> Int? {
@@ -96,44 +96,44 @@ package struct Formatter {
             while let digit = next, digit >= 0x30, digit <= 0x39 {
                 // On overflow, Go skips the rest of the format and reports a missing verb.
                 if let value, value > Formatter.maxWidth {
-                    place = format.count
+                    offset = format.count
                     return nil
                 }
                 value = (value ?? 0) * 10 + Int(digit - 0x30)
-                place += 1
+                offset += 1
             }
             return value
         }
 
         /// Consumes an index such as `[3]`, which selects the next argument.
-        mutating func takeArgumentNumber() {
-            isBehindNumber = false
+        mutating func takeArgumentIndex() {
+            isAfterIndex = false
             guard next == UInt8(ascii: "[") else { return }
             isReordered = true
-            guard let end = format[place...].firstIndex(of: UInt8(ascii: "]")) else {
-                isGood = false
-                place += 1
+            guard let end = format[offset...].firstIndex(of: UInt8(ascii: "]")) else {
+                isValid = false
+                offset += 1
                 return
             }
-            let digits = format[place + 1..<end]
-            place = end + 1
+            let digits = format[offset + 1..<end]
+            offset = end + 1
             let isNumber = !digits.isEmpty && digits.allSatisfy { $0 >= 0x30 && $0 <= 0x39 }
             guard isNumber, let number = Int(String(decoding: digits, as: UTF8.self)) else {
-                isGood = false
+                isValid = false
                 return
             }
-            isBehindNumber = true
+            isAfterIndex = true
             if number >= 1, number <= arguments.count {
                 argument = number - 1
             } else {
-                isGood = false
+                isValid = false
             }
         }
 
         /// Consumes a `*` and the argument that supplies its value.
         mutating func takeStar() -> Int? {
-            place += 1
-            isBehindNumber = false
+            offset += 1
+            isAfterIndex = false
             guard argument < arguments.count else { return nil }
             defer { argument += 1 }
             let value: Int? =
@@ -149,29 +149,29 @@ package struct Formatter {
     /// Implements `printf`.
     package mutating func format(_ format: [UInt8], _ arguments: [Value]) {
         var directive = Directive(format: format, arguments: arguments)
-        while directive.place < format.count, !out.isFull {
+        while directive.offset < format.count, !out.isFull {
             let end =
-                format[directive.place...].firstIndex(of: UInt8(ascii: "%")) ?? format.count
-            out.append(format[directive.place..<end])
+                format[directive.offset...].firstIndex(of: UInt8(ascii: "%")) ?? format.count
+            out.append(format[directive.offset..<end])
             guard end < format.count else { break }
-            directive.place = end + 1
-            directive.isGood = true
+            directive.offset = end + 1
+            directive.isValid = true
             flags = Flags()
             readFlags(&directive)
             readWidth(&directive)
             readPrecision(&directive)
-            if !directive.isBehindNumber { directive.takeArgumentNumber() }
+            if !directive.isAfterIndex { directive.takeArgumentIndex() }
             writeArgument(&directive)
         }
         flags = Flags()
         if !directive.isReordered, directive.argument < arguments.count {
-            writeSpare(arguments[directive.argument...])
+            writeExtra(arguments[directive.argument...])
         }
     }
 
     private mutating func readFlags(_ directive: inout Directive) {
-        while let letter = directive.next {
-            switch letter {
+        while let character = directive.next {
+            switch character {
             case UInt8(ascii: "#"): flags.sharp = true
             case UInt8(ascii: "0"): flags.zero = true
             case UInt8(ascii: "+"): flags.plus = true
@@ -179,15 +179,15 @@ package struct Formatter {
             case UInt8(ascii: " "): flags.space = true
             default: return
             }
-            directive.place += 1
+            directive.offset += 1
         }
     }
 
     private mutating func readWidth(_ directive: inout Directive) {
-        directive.takeArgumentNumber()
+        directive.takeArgumentIndex()
         guard directive.next == UInt8(ascii: "*") else {
             flags.width = directive.takeNumber()
-            if directive.isBehindNumber, flags.width != nil { directive.isGood = false }
+            if directive.isAfterIndex, flags.width != nil { directive.isValid = false }
             return
         }
         flags.width = directive.takeStar()
@@ -200,11 +200,11 @@ package struct Formatter {
     }
 
     private mutating func readPrecision(_ directive: inout Directive) {
-        guard directive.next == UInt8(ascii: "."), directive.place + 1 < directive.format.count
+        guard directive.next == UInt8(ascii: "."), directive.offset + 1 < directive.format.count
         else { return }
-        directive.place += 1
-        if directive.isBehindNumber { directive.isGood = false }
-        directive.takeArgumentNumber()
+        directive.offset += 1
+        if directive.isAfterIndex { directive.isValid = false }
+        directive.takeArgumentIndex()
         guard directive.next == UInt8(ascii: "*") else {
             flags.precision = directive.takeNumber() ?? 0
             return
@@ -214,13 +214,13 @@ package struct Formatter {
     }
 
     private mutating func writeArgument(_ directive: inout Directive) {
-        guard directive.place < directive.format.count else { return out.append("%!(NOVERB)") }
-        let character = DecodedCharacter(directive.format, at: directive.place)
-        directive.place += character.size
+        guard directive.offset < directive.format.count else { return out.append("%!(NOVERB)") }
+        let character = DecodedCharacter(directive.format, at: directive.offset)
+        directive.offset += character.size
         let verb = character.scalar
         if verb == "%" {
             out.append(byte: UInt8(ascii: "%"))
-        } else if !directive.isGood {
+        } else if !directive.isValid {
             out.append("%!\(verb)(BADINDEX)")
         } else if directive.argument >= directive.arguments.count {
             out.append("%!\(verb)(MISSING)")
@@ -236,10 +236,10 @@ package struct Formatter {
         }
     }
 
-    private mutating func writeSpare(_ values: ArraySlice<Value>) {
+    private mutating func writeExtra(_ values: ArraySlice<Value>) {
         out.append("%!(EXTRA ")
-        for (place, value) in values.enumerated() {
-            if place > 0 { out.append(", ") }
+        for (offset, value) in values.enumerated() {
+            if offset > 0 { out.append(", ") }
             guard let type = value.type else {
                 out.append("<nil>")
                 continue

@@ -8,10 +8,10 @@ package enum Quoting {
         var out = [mark]
         var characters = Characters(text)
         while true {
-            let place = characters.place
+            let offset = characters.offset
             guard let character = characters.next() else { break }
             if character.isInvalid {
-                out += "\\x\(String(text[place], radix: 16, digits: 2))".utf8
+                out += "\\x\(String(text[offset], radix: 16, digits: 2))".utf8
             } else {
                 append(character.scalar, mark: mark, isASCII: isASCII, to: &out)
             }
@@ -69,9 +69,9 @@ package enum Quoting {
         let inner = Array(quoted[1..<quoted.count - 1])
         if mark == UInt8(ascii: "`") { return inner.filter { $0 != UInt8(ascii: "\r") } }
         var text: [UInt8] = []
-        var place = 0
-        while place < inner.count {
-            guard let piece = piece(of: inner, at: &place, mark: mark) else { return nil }
+        var offset = 0
+        while offset < inner.count {
+            guard let piece = piece(of: inner, at: &offset, mark: mark) else { return nil }
             text += piece.bytes
         }
         return text
@@ -80,10 +80,10 @@ package enum Quoting {
     /// The code point of a rune literal.
     static func character(_ quoted: [UInt8]) throws(Failure) -> UInt32 {
         let inner = Array(quoted.dropFirst().dropLast())
-        var place = 0
-        guard !inner.isEmpty, let piece = piece(of: inner, at: &place, mark: UInt8(ascii: "'"))
+        var offset = 0
+        guard !inner.isEmpty, let piece = piece(of: inner, at: &offset, mark: UInt8(ascii: "'"))
         else { throw Failure("invalid syntax") }
-        guard place == inner.count else {
+        guard offset == inner.count else {
             let text = String(decoding: quoted, as: UTF8.self)
             throw Failure("malformed character constant: \(text)")
         }
@@ -92,18 +92,18 @@ package enum Quoting {
 
     /// Decodes one character or escape sequence.
     private static func piece(
-        of text: [UInt8], at place: inout Int, mark: UInt8
+        of text: [UInt8], at offset: inout Int, mark: UInt8
     ) -> (bytes: [UInt8], number: UInt32)? {
-        let first = text[place]
+        let first = text[offset]
         guard first == UInt8(ascii: "\\") else {
             guard first != mark, first != UInt8(ascii: "\n") else { return nil }
-            let character = DecodedCharacter(text, at: place)
-            defer { place += character.size }
-            return (Array(text[place..<place + character.size]), character.scalar.value)
+            let character = DecodedCharacter(text, at: offset)
+            defer { offset += character.size }
+            return (Array(text[offset..<offset + character.size]), character.scalar.value)
         }
-        guard place + 1 < text.count else { return nil }
-        let letter = text[place + 1]
-        place += 2
+        guard offset + 1 < text.count else { return nil }
+        let letter = text[offset + 1]
+        offset += 2
         switch letter {
         case UInt8(ascii: "a"): return ([7], 7)
         case UInt8(ascii: "b"): return ([8], 8)
@@ -113,13 +113,13 @@ package enum Quoting {
         case UInt8(ascii: "t"): return ([9], 9)
         case UInt8(ascii: "v"): return ([11], 11)
         case UInt8(ascii: "\\"), mark: return ([letter], UInt32(letter))
-        case UInt8(ascii: "x"): return byte(text, at: &place, digits: 2, radix: 16)
+        case UInt8(ascii: "x"): return byte(text, at: &offset, digits: 2, radix: 16)
         case UInt8(ascii: "0")...UInt8(ascii: "7"):
-            place -= 1
-            return byte(text, at: &place, digits: 3, radix: 8)
+            offset -= 1
+            return byte(text, at: &offset, digits: 3, radix: 8)
         case UInt8(ascii: "u"), UInt8(ascii: "U"):
             let digits = letter == UInt8(ascii: "u") ? 4 : 8
-            guard let value = number(text, at: &place, digits: digits, radix: 16),
+            guard let value = number(text, at: &offset, digits: digits, radix: 16),
                 let scalar = UnicodeScalar(value)
             else { return nil }
             return (Array(String(scalar).utf8), value)
@@ -128,19 +128,19 @@ package enum Quoting {
     }
 
     private static func byte(
-        _ text: [UInt8], at place: inout Int, digits: Int, radix: Int
+        _ text: [UInt8], at offset: inout Int, digits: Int, radix: Int
     ) -> (bytes: [UInt8], number: UInt32)? {
-        guard let value = number(text, at: &place, digits: digits, radix: radix), value < 256
+        guard let value = number(text, at: &offset, digits: digits, radix: radix), value < 256
         else { return nil }
         return ([UInt8(value)], value)
     }
 
     private static func number(
-        _ text: [UInt8], at place: inout Int, digits: Int, radix: Int
+        _ text: [UInt8], at offset: inout Int, digits: Int, radix: Int
     ) -> UInt32? {
-        guard place + digits <= text.count else { return nil }
-        let written = text[place..<place + digits]
-        place += digits
+        guard offset + digits <= text.count else { return nil }
+        let written = text[offset..<offset + digits]
+        offset += digits
         guard written.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }) else {
             return nil
         }

@@ -9,7 +9,7 @@ struct Lexer {
     /// Keywords that are treated as identifiers, because a function has that name.
     private let functionWords: Set<String>
 
-    private var place = 0
+    private var offset = 0
     /// The offset of the current token.
     private var start = 0
     private var line = 1
@@ -22,7 +22,7 @@ struct Lexer {
     static func tokens(of source: SourceText, isFunction: (String) -> Bool) -> [Token] {
         var lexer = Lexer(source, functionWords: Set(["break", "continue"].filter(isFunction)))
         lexer.readText()
-        lexer.start = lexer.place
+        lexer.start = lexer.offset
         lexer.emit(.end)
         return lexer.tokens
     }
@@ -40,8 +40,8 @@ struct Lexer {
     private mutating func emit(_ kind: Token.Kind) {
         line += bytes[counted..<start].count { $0 == 0x0a }
         counted = start
-        tokens.append(Token(kind: kind, range: start..<place, line: line))
-        start = place
+        tokens.append(Token(kind: kind, range: start..<offset, line: line))
+        start = offset
     }
 
     /// Emits an error token, and returns false to stop lexing.
@@ -50,61 +50,61 @@ struct Lexer {
         return false
     }
 
-    private func has(_ text: [UInt8], at place: Int) -> Bool {
-        guard place + text.count <= bytes.count else { return false }
-        for index in text.indices where bytes[place + index] != text[index] { return false }
+    private func has(_ text: [UInt8], at offset: Int) -> Bool {
+        guard offset + text.count <= bytes.count else { return false }
+        for index in text.indices where bytes[offset + index] != text[index] { return false }
         return true
     }
 
-    private func find(_ text: [UInt8], from place: Int) -> Int? {
-        var place = place
-        while place + text.count <= bytes.count {
-            guard let next = bytes[place...].firstIndex(of: text[0]) else { return nil }
+    private func find(_ text: [UInt8], from offset: Int) -> Int? {
+        var offset = offset
+        while offset + text.count <= bytes.count {
+            guard let next = bytes[offset...].firstIndex(of: text[0]) else { return nil }
             if has(text, at: next) { return next }
-            place = next + 1
+            offset = next + 1
         }
         return nil
     }
 
-    private func isSpace(at place: Int) -> Bool {
-        guard place < bytes.count else { return false }
-        let byte = bytes[place]
+    private func isSpace(at offset: Int) -> Bool {
+        guard offset < bytes.count else { return false }
+        let byte = bytes[offset]
         return byte == 0x20 || byte == 0x0a || byte == 0x0d || byte == 0x09
     }
 
-    private func byte(at place: Int) -> UInt8? { place < bytes.count ? bytes[place] : nil }
+    private func byte(at offset: Int) -> UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
     /// Whether the trim marker `- ` follows a left delimiter.
-    private func hasLeftTrim(at place: Int) -> Bool {
-        byte(at: place) == UInt8(ascii: "-") && isSpace(at: place + 1)
+    private func hasLeftTrim(at offset: Int) -> Bool {
+        byte(at: offset) == UInt8(ascii: "-") && isSpace(at: offset + 1)
     }
 
     /// The length of the trim marker ` -` plus the right delimiter; nil if they are not at the
     /// cursor.
     private var rightTrimLength: Int? {
-        isSpace(at: place) && byte(at: place + 1) == UInt8(ascii: "-")
-            && has(right, at: place + 2) ? right.count + 2 : nil
+        isSpace(at: offset) && byte(at: offset + 1) == UInt8(ascii: "-")
+            && has(right, at: offset + 2) ? right.count + 2 : nil
     }
 
     // MARK: - Outside of actions
 
     private mutating func readText() {
-        while let delimiter = find(left, from: place) {
+        while let delimiter = find(left, from: offset) {
             let inner = delimiter + left.count
             let isTrimmed = hasLeftTrim(at: inner)
-            place = delimiter
-            if isTrimmed { while place > start, isSpace(at: place - 1) { place -= 1 } }
-            if place > start { emit(.text) }
+            offset = delimiter
+            if isTrimmed { while offset > start, isSpace(at: offset - 1) { offset -= 1 } }
+            if offset > start { emit(.text) }
             start = delimiter
-            place = inner + (isTrimmed ? 2 : 0)
-            if has(Array("/*".utf8), at: place) {
+            offset = inner + (isTrimmed ? 2 : 0)
+            if has(Array("/*".utf8), at: offset) {
                 guard readComment() else { return }
                 continue
             }
-            place = inner
+            offset = inner
             emit(.leftDelimiter)
-            if isTrimmed { place += 2 }
-            start = place
+            if isTrimmed { offset += 2 }
+            start = offset
             openParentheses = 0
             while !atRightDelimiter { guard readToken() else { return } }
             guard openParentheses == 0 else {
@@ -113,71 +113,71 @@ struct Lexer {
             }
             readRightDelimiter()
         }
-        place = bytes.count
-        if place > start { emit(.text) }
+        offset = bytes.count
+        if offset > start { emit(.text) }
     }
 
     private mutating func readComment() -> Bool {
-        start = place
-        guard let end = find(Array("*/".utf8), from: place + 2) else {
+        start = offset
+        guard let end = find(Array("*/".utf8), from: offset + 2) else {
             return fail("unclosed comment")
         }
-        place = end + 2
+        offset = end + 2
         guard atRightDelimiter else { return fail("comment ends before closing delimiter") }
-        passRightDelimiter()
+        skipRightDelimiter()
         return true
     }
 
-    private var atRightDelimiter: Bool { rightTrimLength != nil || has(right, at: place) }
+    private var atRightDelimiter: Bool { rightTrimLength != nil || has(right, at: offset) }
 
     private mutating func readRightDelimiter() {
-        if rightTrimLength != nil { start = place + 2 }
+        if rightTrimLength != nil { start = offset + 2 }
         let begin = start
         let end = begin + right.count
-        passRightDelimiter()
-        let next = place
-        (start, place) = (begin, end)
+        skipRightDelimiter()
+        let next = offset
+        (start, offset) = (begin, end)
         emit(.rightDelimiter)
-        (start, place) = (next, next)
+        (start, offset) = (next, next)
     }
 
-    private mutating func passRightDelimiter() {
+    private mutating func skipRightDelimiter() {
         if let length = rightTrimLength {
-            place += length
-            while isSpace(at: place) { place += 1 }
+            offset += length
+            while isSpace(at: offset) { offset += 1 }
         } else {
-            place += right.count
+            offset += right.count
         }
-        start = place
+        start = offset
     }
 
     // MARK: - Within an action
 
     /// Reads a token; returns false after an error.
     private mutating func readToken() -> Bool {
-        guard let first = byte(at: place) else { return fail("unclosed action") }
-        if isSpace(at: place) {
+        guard let first = byte(at: offset) else { return fail("unclosed action") }
+        if isSpace(at: offset) {
             readSpace()
             return true
         }
-        let character = DecodedCharacter(bytes, at: place)
-        place += character.size
+        let character = DecodedCharacter(bytes, at: offset)
+        offset += character.size
         switch first {
         case UInt8(ascii: "="): emit(.assign)
         case UInt8(ascii: ":"):
-            guard byte(at: place) == UInt8(ascii: "=") else { return fail("expected :=") }
-            place += 1
+            guard byte(at: offset) == UInt8(ascii: "=") else { return fail("expected :=") }
+            offset += 1
             emit(.declare)
         case UInt8(ascii: "|"): emit(.pipe)
         case UInt8(ascii: "\""): return readQuoted(first, .quotedText, "quoted string")
         case UInt8(ascii: "'"): return readQuoted(first, .character, "character constant")
         case UInt8(ascii: "`"): return readRaw()
         case UInt8(ascii: "$"): return readName(.variable)
-        case UInt8(ascii: ".") where byte(at: place).map { !Self.isDecimalDigit($0) } ?? false:
+        case UInt8(ascii: ".") where byte(at: offset).map { !Self.isDecimalDigit($0) } ?? false:
             return readName(.field)
         case UInt8(ascii: "."), UInt8(ascii: "+"), UInt8(ascii: "-"),
             UInt8(ascii: "0")...UInt8(ascii: "9"):
-            place -= 1
+            offset -= 1
             return readNumber()
         case UInt8(ascii: "("):
             openParentheses += 1
@@ -204,30 +204,30 @@ struct Lexer {
     }
 
     private mutating func readSpace() {
-        while isSpace(at: place) {
+        while isSpace(at: offset) {
             // The last space may belong to the right delimiter's trim marker.
             if rightTrimLength != nil { break }
-            place += 1
+            offset += 1
         }
         emit(.space)
     }
 
     /// Whether a word may end here.
     private var atTerminator: Bool {
-        guard let byte = byte(at: place), !isSpace(at: place) else { return true }
-        return ".,|:()".utf8.contains(byte) || has(right, at: place)
+        guard let byte = byte(at: offset), !isSpace(at: offset) else { return true }
+        return ".,|:()".utf8.contains(byte) || has(right, at: offset)
     }
 
-    private mutating func passWord() {
-        while place < bytes.count {
-            let character = DecodedCharacter(bytes, at: place)
+    private mutating func skipWord() {
+        while offset < bytes.count {
+            let character = DecodedCharacter(bytes, at: offset)
             guard Self.isAlphanumeric(character.scalar) else { return }
-            place += character.size
+            offset += character.size
         }
     }
 
-    private mutating func failBehindWord() -> Bool {
-        fail("bad character \(Quoting.name(DecodedCharacter(bytes, at: place).scalar))")
+    private mutating func failAfterWord() -> Bool {
+        fail("bad character \(Quoting.name(DecodedCharacter(bytes, at: offset).scalar))")
     }
 
     /// Reads a field, a variable or a dot.
@@ -236,16 +236,16 @@ struct Lexer {
             emit(kind == .field ? .dot : kind)
             return true
         }
-        passWord()
-        guard atTerminator else { return failBehindWord() }
+        skipWord()
+        guard atTerminator else { return failAfterWord() }
         emit(kind)
         return true
     }
 
     private mutating func readWord() -> Bool {
-        passWord()
-        guard atTerminator else { return failBehindWord() }
-        let word = String(decoding: bytes[start..<place], as: UTF8.self)
+        skipWord()
+        guard atTerminator else { return failAfterWord() }
+        let word = String(decoding: bytes[start..<offset], as: UTF8.self)
         if let keyword = Token.Keyword(rawValue: word), !functionWords.contains(word) {
             emit(.keyword(keyword))
         } else {
@@ -255,25 +255,25 @@ struct Lexer {
     }
 
     private mutating func readQuoted(_ mark: UInt8, _ kind: Token.Kind, _ name: String) -> Bool {
-        while let byte = byte(at: place), byte != 0x0a {
-            place += 1
+        while let byte = byte(at: offset), byte != 0x0a {
+            offset += 1
             if byte == mark {
                 emit(kind)
                 return true
             }
             if byte == UInt8(ascii: "\\") {
-                guard let escaped = self.byte(at: place), escaped != 0x0a else { break }
-                place += 1
+                guard let escaped = self.byte(at: offset), escaped != 0x0a else { break }
+                offset += 1
             }
         }
         return fail("unterminated \(name)")
     }
 
     private mutating func readRaw() -> Bool {
-        guard let end = bytes[place...].firstIndex(of: UInt8(ascii: "`")) else {
+        guard let end = bytes[offset...].firstIndex(of: UInt8(ascii: "`")) else {
             return fail("unterminated raw quoted string")
         }
-        place = end + 1
+        offset = end + 1
         emit(.rawText)
         return true
     }
@@ -281,51 +281,51 @@ struct Lexer {
     // MARK: - Numbers
 
     private mutating func readNumber() -> Bool {
-        var isNumber = passNumber()
+        var isNumber = skipNumber()
         var isComplex = false
-        if isNumber, let sign = byte(at: place), sign == 0x2b || sign == 0x2d {
-            isNumber = passNumber() && bytes[place - 1] == UInt8(ascii: "i")
+        if isNumber, let sign = byte(at: offset), sign == 0x2b || sign == 0x2d {
+            isNumber = skipNumber() && bytes[offset - 1] == UInt8(ascii: "i")
             isComplex = true
         }
         guard isNumber else {
-            let text = Quoting.quote(Array(bytes[start..<place]))
+            let text = Quoting.quote(Array(bytes[start..<offset]))
             return fail("bad number syntax: \(String(decoding: text, as: UTF8.self))")
         }
         emit(isComplex ? .complexNumber : .number)
         return true
     }
 
-    private mutating func pass(_ letters: String) -> Bool {
-        guard let byte = byte(at: place), letters.utf8.contains(byte) else { return false }
-        place += 1
+    private mutating func accept(_ letters: String) -> Bool {
+        guard let byte = byte(at: offset), letters.utf8.contains(byte) else { return false }
+        offset += 1
         return true
     }
 
     /// Skips a number; returns false if an invalid character follows it.
-    private mutating func passNumber() -> Bool {
-        _ = pass("+-")
+    private mutating func skipNumber() -> Bool {
+        _ = accept("+-")
         var digits = "0123456789_"
         var exponents = "eE"
-        if pass("0") {
-            if pass("xX") {
+        if accept("0") {
+            if accept("xX") {
                 (digits, exponents) = ("0123456789abcdefABCDEF_", "pP")
-            } else if pass("oO") {
+            } else if accept("oO") {
                 (digits, exponents) = ("01234567_", "")
-            } else if pass("bB") {
+            } else if accept("bB") {
                 (digits, exponents) = ("01_", "")
             }
         }
-        while pass(digits) {}
-        if pass(".") { while pass(digits) {} }
-        if pass(exponents) {
-            _ = pass("+-")
-            while pass("0123456789_") {}
+        while accept(digits) {}
+        if accept(".") { while accept(digits) {} }
+        if accept(exponents) {
+            _ = accept("+-")
+            while accept("0123456789_") {}
         }
-        _ = pass("i")
-        guard place < bytes.count else { return true }
-        let character = DecodedCharacter(bytes, at: place)
+        _ = accept("i")
+        guard offset < bytes.count else { return true }
+        let character = DecodedCharacter(bytes, at: offset)
         guard Self.isAlphanumeric(character.scalar) else { return true }
-        place += character.size
+        offset += character.size
         return false
     }
 }

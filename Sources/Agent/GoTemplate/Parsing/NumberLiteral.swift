@@ -57,7 +57,7 @@ struct NumberLiteral: Sendable {
         var rest = text[...]
         let isNegative = rest.first == "-"
         if isNegative || rest.first == "+" { rest.removeFirst() }
-        guard areUnderscoresRight(rest) else { return nil }
+        guard hasValidUnderscores(rest) else { return nil }
         var radix = 10
         let prefix = rest.prefix(2).lowercased()
         if let known = ["0x": 16, "0o": 8, "0b": 2][prefix] {
@@ -76,7 +76,7 @@ struct NumberLiteral: Sendable {
 
     private static func float(_ text: String) -> Double? {
         let unsigned = text.drop { $0 == "+" || $0 == "-" }
-        guard areUnderscoresRight(unsigned) else { return nil }
+        guard hasValidUnderscores(unsigned) else { return nil }
         let isHexadecimal = unsigned.prefix(2).lowercased() == "0x"
         // A hexadecimal float requires an exponent.
         guard !isHexadecimal || unsigned.contains(where: { "pP".contains($0) }) else { return nil }
@@ -86,7 +86,7 @@ struct NumberLiteral: Sendable {
     }
 
     /// An underscore is valid only between digits, or between a base prefix and a digit.
-    private static func areUnderscoresRight(_ text: Substring) -> Bool {
+    private static func hasValidUnderscores(_ text: Substring) -> Bool {
         guard text.contains("_") else { return true }
         var rest = text
         var wasDigit = false
@@ -95,13 +95,13 @@ struct NumberLiteral: Sendable {
             wasDigit = true
         }
         var wasUnderscore = false
-        for letter in rest {
-            if letter == "_" {
+        for character in rest {
+            if character == "_" {
                 guard wasDigit else { return false }
                 wasUnderscore = true
                 wasDigit = false
             } else {
-                let isDigit = letter.isHexDigit
+                let isDigit = character.isHexDigit
                 guard isDigit || !wasUnderscore else { return false }
                 wasDigit = isDigit
                 wasUnderscore = false

@@ -3,7 +3,7 @@ extension Parser {
     mutating func parsePipeline(
         _ context: String, until end: Token.Kind
     ) throws(TemplateError) -> Pipeline {
-        let place = peekNonSpace().range.lowerBound
+        let offset = peekNonSpace().range.lowerBound
         let (variables, isAssignment) = try parseVariables(context)
         var commands: [Command] = []
         while true {
@@ -26,7 +26,7 @@ extension Parser {
             }
         }
         return Pipeline(
-            variables: variables, isAssignment: isAssignment, commands, at: place)
+            variables: variables, isAssignment: isAssignment, commands, at: offset)
     }
 
     /// Parses the variables before `:=` or `=`; there are none if the pipeline begins with a value.
@@ -73,7 +73,7 @@ extension Parser {
     }
 
     private mutating func parseCommand() throws(TemplateError) -> Command {
-        let place = peekNonSpace().range.lowerBound
+        let offset = peekNonSpace().range.lowerBound
         var arguments: [Expression] = []
         reading: while true {
             _ = peekNonSpace()
@@ -89,47 +89,47 @@ extension Parser {
             }
         }
         guard !arguments.isEmpty else { throw failure("empty command") }
-        return Command(arguments, at: place)
+        return Command(arguments, at: offset)
     }
 
     /// Parses a term and the fields that follow it.
     private mutating func parseArgument() throws(TemplateError) -> Expression? {
         guard let term = try parseTerm() else { return nil }
         guard peek().kind == .field else { return term }
-        let place = peek().range.lowerBound
+        let offset = peek().range.lowerBound
         var fields: [String] = []
         while peek().kind == .field { fields.append(String(source.text(take()).dropFirst())) }
         switch term.kind {
-        case .fields(let first): return Expression(.fields(first + fields), at: place)
+        case .fields(let first): return Expression(.fields(first + fields), at: offset)
         case .variable(let name, let first):
-            return Expression(.variable(name, fields: first + fields), at: place)
+            return Expression(.variable(name, fields: first + fields), at: offset)
         case .bool, .text, .number, .null, .dot:
             let text = String(decoding: Quoting.quote(term.text), as: UTF8.self)
             throw failure("unexpected . after term \(text)")
         case .function, .pipeline, .chain:
-            return Expression(.chain(term, fields: fields), at: place)
+            return Expression(.chain(term, fields: fields), at: offset)
         }
     }
 
     private mutating func parseTerm() throws(TemplateError) -> Expression? {
         let token = takeNonSpace()
-        let place = token.range.lowerBound
+        let offset = token.range.lowerBound
         let text = source.text(token)
         switch token.kind {
         case .identifier:
             try check(function: text)
-            return Expression(.function(text), at: place)
-        case .dot: return Expression(.dot, at: place)
-        case .keyword(.null): return Expression(.null, at: place)
+            return Expression(.function(text), at: offset)
+        case .dot: return Expression(.dot, at: offset)
+        case .keyword(.null): return Expression(.null, at: offset)
         case .variable:
             guard scope.variables.contains(text) else {
                 throw failure("undefined variable \(Quoting.quote(text))")
             }
-            return Expression(.variable(text, fields: []), at: place)
-        case .field: return Expression(.fields([String(text.dropFirst())]), at: place)
-        case .bool: return Expression(.bool(text == "true"), at: place)
+            return Expression(.variable(text, fields: []), at: offset)
+        case .field: return Expression(.fields([String(text.dropFirst())]), at: offset)
+        case .bool: return Expression(.bool(text == "true"), at: offset)
         case .character, .complexNumber, .number:
-            return Expression(.number(try parseNumber(token)), at: place)
+            return Expression(.number(try parseNumber(token)), at: offset)
         case .leftParenthesis:
             let pipeline = try nest { parser throws(TemplateError) in
                 try parser.parsePipeline("parenthesized pipeline", until: .rightParenthesis)
@@ -137,7 +137,7 @@ extension Parser {
             return Expression(.pipeline(pipeline), at: pipeline.place)
         case .quotedText, .rawText:
             let quoted = Array(source.bytes[token.range])
-            return Expression(.text(try unquote(token), quoted: quoted), at: place)
+            return Expression(.text(try unquote(token), quoted: quoted), at: offset)
         default:
             stepBack()
             return nil

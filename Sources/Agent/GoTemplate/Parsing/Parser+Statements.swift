@@ -50,7 +50,7 @@ extension Parser {
             switch keyword {
             case .block: return .statement(try parseBlock())
             case .break, .continue:
-                return .statement(try parseLeaving(keyword))
+                return .statement(try parseLoopControl(keyword))
             case .else: return .stop(try parseElse())
             case .end:
                 try expectRightDelimiter("end")
@@ -63,19 +63,19 @@ extension Parser {
             }
         }
         stepBack()
-        let place = peek().range.lowerBound
+        let offset = peek().range.lowerBound
         let pipeline = try parsePipeline("command", until: .rightDelimiter)
         return .statement(
-            .action(Action(pipeline, at: place, delimiters: source.delimiters)))
+            .action(Action(pipeline, at: offset, delimiters: source.delimiters)))
     }
 
-    private mutating func parseLeaving(
+    private mutating func parseLoopControl(
         _ keyword: Token.Keyword
     ) throws(TemplateError) -> Statement {
         let name = "{{\(keyword.rawValue)}}"
         try expectRightDelimiter(name)
         guard scope.rangeDepth > 0 else { throw failure("\(name) outside {{range}}") }
-        return keyword == .break ? .leaveRange : .nextTurn
+        return keyword == .break ? .breakLoop : .continueLoop
     }
 
     private mutating func parseElse() throws(TemplateError) -> Stop {
@@ -118,7 +118,7 @@ extension Parser {
 
     private mutating func parseTemplateCall() throws(TemplateError) -> Statement {
         let context = "template clause"
-        let place = peekNonSpace().range.lowerBound
+        let offset = peekNonSpace().range.lowerBound
         let name = try parseName(context)
         var data: Pipeline?
         if takeNonSpace().kind != .rightDelimiter {
@@ -126,17 +126,17 @@ extension Parser {
             data = try parsePipeline(context, until: .rightDelimiter)
         }
         return .template(
-            TemplateCall(name, data: data, at: place, delimiters: source.delimiters))
+            TemplateCall(name, data: data, at: offset, delimiters: source.delimiters))
     }
 
     /// Parses `block`, which defines a template and invokes it.
     private mutating func parseBlock() throws(TemplateError) -> Statement {
         let context = "block clause"
-        let place = peekNonSpace().range.lowerBound
+        let offset = peekNonSpace().range.lowerBound
         let name = try parseName(context)
         let data = try parsePipeline(context, until: .rightDelimiter)
         try define(name, try parseOwnBody(context))
         return .template(
-            TemplateCall(name, data: data, at: place, delimiters: source.delimiters))
+            TemplateCall(name, data: data, at: offset, delimiters: source.delimiters))
     }
 }

@@ -29,9 +29,9 @@ final class Expression: Node {
     let kind: Kind
     let place: Int
 
-    init(_ kind: Kind, at place: Int) {
+    init(_ kind: Kind, at offset: Int) {
         self.kind = kind
-        self.place = place
+        self.place = offset
     }
 
     private static func join(_ fields: [String]) -> String { fields.map { "." + $0 }.joined() }
@@ -58,9 +58,9 @@ final class Command: Node {
     let arguments: [Expression]
     let place: Int
 
-    init(_ arguments: [Expression], at place: Int) {
+    init(_ arguments: [Expression], at offset: Int) {
         self.arguments = arguments
-        self.place = place
+        self.place = offset
     }
 
     var text: [UInt8] { Array(arguments.map(\.text).joined(separator: [0x20])) }
@@ -75,11 +75,11 @@ final class Pipeline: Node {
     let commands: [Command]
     let place: Int
 
-    init(variables: [String], isAssignment: Bool, _ commands: [Command], at place: Int) {
+    init(variables: [String], isAssignment: Bool, _ commands: [Command], at offset: Int) {
         self.variables = variables
         self.isAssignment = isAssignment
         self.commands = commands
-        self.place = place
+        self.place = offset
     }
 
     var text: [UInt8] {
@@ -95,9 +95,9 @@ final class Action: Node {
     let place: Int
     private let delimiters: Delimiters
 
-    init(_ pipeline: Pipeline, at place: Int, delimiters: Delimiters) {
+    init(_ pipeline: Pipeline, at offset: Int, delimiters: Delimiters) {
         self.pipeline = pipeline
-        self.place = place
+        self.place = offset
         self.delimiters = delimiters
     }
 
@@ -113,10 +113,10 @@ final class TemplateCall: Node {
     let place: Int
     private let delimiters: Delimiters
 
-    init(_ name: [UInt8], data: Pipeline?, at place: Int, delimiters: Delimiters) {
+    init(_ name: [UInt8], data: Pipeline?, at offset: Int, delimiters: Delimiters) {
         self.name = name
         self.data = data
-        self.place = place
+        self.place = offset
         self.delimiters = delimiters
     }
 
@@ -134,8 +134,8 @@ indirect enum Statement: Sendable {
     case branch(isWith: Bool, arms: [Arm], otherwise: [Statement]?)
     case range(Arm, otherwise: [Statement]?)
     case template(TemplateCall)
-    case leaveRange
-    case nextTurn
+    case breakLoop
+    case continueLoop
 
     struct Arm: Sendable {
         let pipeline: Pipeline

@@ -63,14 +63,14 @@ final class SourceText: Sendable {
     }
 
     /// The 1-based line and 0-based byte column of an offset.
-    func position(of place: Int) -> (line: Int, column: Int) {
+    func position(of offset: Int) -> (line: Int, column: Int) {
         var lines = 0..<lineStarts.count
         while lines.count > 1 {
             let middle = lines.lowerBound + lines.count / 2
             lines =
-                lineStarts[middle] <= place ? middle..<lines.upperBound : lines.lowerBound..<middle
+                lineStarts[middle] <= offset ? middle..<lines.upperBound : lines.lowerBound..<middle
         }
-        return (lines.lowerBound + 1, place - lineStarts[lines.lowerBound])
+        return (lines.lowerBound + 1, offset - lineStarts[lines.lowerBound])
     }
 }
 

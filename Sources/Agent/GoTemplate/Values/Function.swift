@@ -22,8 +22,8 @@ public final class Function {
     let body: (Call) throws -> Value
 
     /// The type of the argument at an index, including variadic arguments.
-    func parameter(_ place: Int) -> ValueType {
-        place < parameters.count ? parameters[place] : others ?? .any
+    func parameter(_ offset: Int) -> ValueType {
+        offset < parameters.count ? parameters[offset] : others ?? .any
     }
 
     /// Creates a function. An error that `body` throws becomes the template's error, and should be

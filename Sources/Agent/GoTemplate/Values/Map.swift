@@ -64,7 +64,7 @@ public struct Map {
     var depth: Int { storage.depth }
 
     /// The index of a key, or its insertion point.
-    private func place(of key: Key) -> Int {
+    private func insertionIndex(of key: Key) -> Int {
         var range = 0..<storage.entries.count
         while !range.isEmpty {
             let middle = range.lowerBound + range.count / 2
@@ -79,7 +79,7 @@ public struct Map {
 
     /// The value for a key; nil if it is absent.
     public subscript(key: Key) -> Value? {
-        let place = place(of: key)
+        let place = insertionIndex(of: key)
         guard place < storage.entries.count, storage.entries[place].key == key else { return nil }
         return storage.entries[place].value
     }
@@ -93,7 +93,7 @@ public struct Map {
             storage = Storage(
                 storage.entries, depth: storage.depth, keyType: keyType, valueType: valueType)
         }
-        let place = place(of: key)
+        let place = insertionIndex(of: key)
         if place < storage.entries.count, storage.entries[place].key == key {
             storage.entries[place].value = value
         } else {

@@ -12,8 +12,8 @@ enum ConfdExtraFunctions {
         var table = SprigFunctions(data: data).table.filter { fromSprig.contains($0.key) }
         table["camelcase"] = Function(.text) { call in
             let words = SprigWords.words(of: call.text(0))
-            let first = SprigWords.text((words.first ?? []).map(Texts.lower))
-            return .text(first + Texts.join(words.dropFirst().map(SprigWords.capitalized), []))
+            let first = SprigWords.text((words.first ?? []).map(Strings.lower))
+            return .text(first + Strings.join(words.dropFirst().map(SprigWords.capitalized), []))
         }
         return table
     }

@@ -52,20 +52,20 @@ struct KeyFunctions {
     }
 
     /// The names of a path's direct children. For `/`, only keys without a second slash are listed.
-    private func names(under path: [UInt8], onlyFolders: Bool, _ meter: Meter) throws -> Value {
-        let folder = Self.parts(path)
+    private func names(under path: [UInt8], onlyDirectories: Bool, _ meter: Meter) throws -> Value {
+        let directory = Self.parts(path)
         let stem = Array(Paths.clean(path).drop { $0 == Self.slash })
         var names: Set<[UInt8]> = []
         for pair in try pairs(startingWith: [Self.slash] + stem, meter) {
             let key = [Self.slash] + pair.key
             if key == path {
-                if !onlyFolders { names.insert(Paths.base(key)) }
+                if !onlyDirectories { names.insert(Paths.base(key)) }
                 continue
             }
-            guard Self.parts(Paths.directory(key)).starts(with: folder) else { continue }
-            let rest = Texts.removePrefix([Self.slash], of: Texts.removePrefix(path, of: key))
+            guard Self.parts(Paths.directory(key)).starts(with: directory) else { continue }
+            let rest = Strings.removePrefix([Self.slash], of: Strings.removePrefix(path, of: key))
             let parts = rest.split(separator: Self.slash, omittingEmptySubsequences: false)
-            if let first = parts.first, !onlyFolders || parts.count > 1 {
+            if let first = parts.first, !onlyDirectories || parts.count > 1 {
                 names.insert(Array(first))
             }
         }
@@ -93,8 +93,12 @@ struct KeyFunctions {
                     try pairs(matching: call.text(0), call.meter).map(\.value)
                         .sorted { $0.lexicographicallyPrecedes($1) })
             },
-            "ls": Function(.text) { try names(under: $0.text(0), onlyFolders: false, $0.meter) },
-            "lsdir": Function(.text) { try names(under: $0.text(0), onlyFolders: true, $0.meter) },
+            "ls": Function(.text) {
+                try names(under: $0.text(0), onlyDirectories: false, $0.meter)
+            },
+            "lsdir": Function(.text) {
+                try names(under: $0.text(0), onlyDirectories: true, $0.meter)
+            },
         ]
     }
 }

@@ -6,7 +6,7 @@ enum CollectionFunctions {
     /// unequal.
     private static func contains(_ whole: Value, _ part: Value) -> Bool {
         switch (whole, part) {
-        case (.text(let text), .text(let part)): Texts.contains(text, part)
+        case (.text(let text), .text(let part)): Strings.contains(text, part)
         case (.list(let list), _):
             list.elements.contains { element in
                 switch (element, part) {

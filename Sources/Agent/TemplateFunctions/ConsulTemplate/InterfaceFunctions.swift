@@ -42,7 +42,7 @@ struct InterfaceFunctions {
     }
 
     private static func isPrivate(_ address: InterfaceAddress) -> Bool {
-        IPAddress(strict: address.address)?.isIn(IPAddress.documents["6890"] ?? []) ?? false
+        IPAddress(strict: address.address)?.isIn(IPAddress.rfcNetworks["6890"] ?? []) ?? false
     }
 
     /// A predicate on one property of an address.
@@ -73,14 +73,14 @@ struct InterfaceFunctions {
         case "size":
             return { address in choices.contains { $0 == "/\(address.prefixLength)" } }
         case "rfc", "rfcs":
-            guard choices.allSatisfy({ IPAddress.documents[$0] != nil }) else {
-                let known = IPAddress.documents.keys.sorted().joined(separator: ", ")
+            guard choices.allSatisfy({ IPAddress.rfcNetworks[$0] != nil }) else {
+                let known = IPAddress.rfcNetworks.keys.sorted().joined(separator: ", ")
                 throw Failure(
                     "only the RFCs \(public: known) are supported; filter by network instead")
             }
             return { address in
                 IPAddress(strict: address.address)?.isIn(
-                    choices.flatMap { IPAddress.documents[$0] ?? [] })
+                    choices.flatMap { IPAddress.rfcNetworks[$0] ?? [] })
                     ?? false
             }
         default:

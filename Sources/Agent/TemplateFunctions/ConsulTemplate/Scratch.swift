@@ -3,10 +3,10 @@ import GoTemplate
 /// consul-template's `scratch`: temporary key-value storage for one rendering.
 final class Scratch: Object {
     let typeName = "*template.Scratch"
-    private var notes = Map()
+    private var values = Map()
 
     private func map(_ key: [UInt8]) throws(Failure) -> Map {
-        switch notes[.text(key)] {
+        switch values[.text(key)] {
         case nil: return Map()
         case .map(let map)?: return map
         case let other?:
@@ -17,34 +17,34 @@ final class Scratch: Object {
     }
 
     /// Charges for changing a map, which moves or copies its entries.
-    private static func pay(for map: Map, _ meter: Meter) throws(Failure) {
+    private static func charge(for map: Map, _ meter: Meter) throws(Failure) {
         try meter.spend(map.entries.count / 64)
     }
 
     /// The setters return an empty string, so that they can be used as actions without output.
     func method(_ name: String) -> Function? {
         switch name {
-        case "Key": return Function(.text) { [self] in .bool(notes[.text($0.text(0))] != nil) }
-        case "Get": return Function(.text) { [self] in notes[.text($0.text(0))] ?? .null }
+        case "Key": return Function(.text) { [self] in .bool(values[.text($0.text(0))] != nil) }
+        case "Get": return Function(.text) { [self] in values[.text($0.text(0))] ?? .null }
         case "Set", "SetX":
             return Function(.text, .any) { [self] call in
-                try Self.pay(for: notes, call.meter)
+                try Self.charge(for: values, call.meter)
                 let key = Map.Key.text(call.text(0))
-                if name == "Set" || notes[key] == nil { notes.set(call.arguments[1], for: key) }
+                if name == "Set" || values[key] == nil { values.set(call.arguments[1], for: key) }
                 return .text([])
             }
         case "MapSet", "MapSetX":
             return Function(.text, .text, .any) { [self] call in
                 var map = try map(call.text(0))
-                try Self.pay(for: map, call.meter)
+                try Self.charge(for: map, call.meter)
                 let key = Map.Key.text(call.text(1))
                 if name == "MapSet" || map[key] == nil {
                     // Drop the stored reference first. Otherwise each insertion would copy the
                     // whole map.
-                    notes.set(.null, for: .text(call.text(0)))
+                    values.set(.null, for: .text(call.text(0)))
                     map.set(call.arguments[2], for: key)
                     try call.meter.check(.map(map))
-                    notes.set(.map(map), for: .text(call.text(0)))
+                    values.set(.map(map), for: .text(call.text(0)))
                 }
                 return .text([])
             }

@@ -101,7 +101,7 @@ enum KeyTree {
                 } else if child.value != nil {
                     let key = String(decoding: entry.key, as: UTF8.self)
                     let start = String(
-                        decoding: Texts.join(Array(parts[...place]), [0x2f]), as: UTF8.self)
+                        decoding: Strings.join(Array(parts[...place]), [0x2f]), as: UTF8.self)
                     throw Failure(
                         "cannot nest \(key), because \(start) has a value of its own; "
                             + "rename one of the keys")

@@ -47,10 +47,10 @@ enum ValueFunctions {
             "toUnescapedJSON": JSONWriter.function(escapesHTML: false, isPretty: false),
             "toUnescapedJSONPretty": JSONWriter.function(escapesHTML: false, isPretty: true),
             "toYAML": Function(.any) { call in
-                .text(Texts.trimSpace(try YAMLWriter.text(of: call.arguments[0], call.meter)))
+                .text(Strings.trimSpace(try YAMLWriter.text(of: call.arguments[0], call.meter)))
             },
             "toTOML": Function(.any) { call in
-                .text(Texts.trimSpace(try TOMLWriter.text(of: call.arguments[0], call.meter)))
+                .text(Strings.trimSpace(try TOMLWriter.text(of: call.arguments[0], call.meter)))
             },
         ]
     }

@@ -4,44 +4,44 @@
 /// Keys have no leading slash in either dialect; the implementation maps them to keys in the store.
 public protocol TemplateData {
     /// The pair under a key; nil if there is none.
-    func pair(under key: [UInt8]) -> Answer<StoredPair?>
+    func pair(under key: [UInt8]) -> LookupResult<StoredPair?>
     /// All pairs under a key prefix, in key order.
-    func pairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]>
+    func pairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]>
 
     /// The pair that is stored with a slash before the key. Its `key` includes that slash.
-    func rootedPair(under key: [UInt8]) -> Answer<StoredPair?>
+    func rootedPair(under key: [UInt8]) -> LookupResult<StoredPair?>
     /// The pairs that are stored with a slash before the prefix. Their keys include that slash.
-    func rootedPairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]>
+    func rootedPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]>
 
     /// The names of all services with the tags of their instances.
-    func services() -> Answer<[ServiceSummary]>
+    func services() -> LookupResult<[ServiceSummary]>
     /// All instances of a service, healthy or not; empty for an unknown service.
-    func instances(of service: String) -> Answer<[ServiceInstance]>
+    func instances(of service: String) -> LookupResult<[ServiceInstance]>
     /// All nodes.
-    func nodes() -> Answer<[ServiceNode]>
+    func nodes() -> LookupResult<[ServiceNode]>
     /// The name of the node on which the template is rendered.
     var ownNode: String { get }
     /// The name of the local datacenter.
     var datacenter: String { get }
 
     /// A file's contents; nil if there is none.
-    func file(_ path: String) -> Answer<[UInt8]?>
+    func file(_ path: String) -> LookupResult<[UInt8]?>
     /// Whether a file or directory exists.
-    func exists(_ path: String) -> Answer<Bool>
+    func exists(_ path: String) -> LookupResult<Bool>
     /// An environment variable; nil if it is not set.
     func environment(_ name: String) -> [UInt8]?
     /// The current time.
-    var now: Moment { get }
+    var now: ZonedTime { get }
     /// The addresses of this machine's interfaces.
-    func interfaces() -> Answer<[InterfaceAddress]>
+    func interfaces() -> LookupResult<[InterfaceAddress]>
     /// The IP addresses of a host name; empty if it does not resolve.
-    func addresses(of host: String) -> Answer<[String]>
+    func addresses(of host: String) -> LookupResult<[String]>
     /// The SRV records of a name such as `_http._tcp.example.com`.
-    func servers(of name: String) -> Answer<[ServerRecord]>
+    func servers(of name: String) -> LookupResult<[SRVRecord]>
 }
 
 /// The result of a data lookup.
-public enum Answer<Value> {
+public enum LookupResult<Value> {
     /// The data is available.
     case known(Value)
     /// The data has not been fetched yet. The template waits, and the caller can start fetching it.
@@ -56,14 +56,16 @@ extension TemplateData {
     }
 
     /// The default finds nothing, which suits stores whose keys never begin with a slash.
-    public func rootedPair(under key: [UInt8]) -> Answer<StoredPair?> { .known(nil) }
+    public func rootedPair(under key: [UInt8]) -> LookupResult<StoredPair?> { .known(nil) }
     /// The default finds nothing, which suits stores whose keys never begin with a slash.
-    public func rootedPairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> { .known([]) }
+    public func rootedPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
+        .known([])
+    }
 
     /// The default rejects the lookup.
-    public func addresses(of host: String) -> Answer<[String]> { .refused(Self.noNames) }
+    public func addresses(of host: String) -> LookupResult<[String]> { .refused(Self.noNames) }
     /// The default rejects the lookup.
-    public func servers(of name: String) -> Answer<[ServerRecord]> { .refused(Self.noNames) }
+    public func servers(of name: String) -> LookupResult<[SRVRecord]> { .refused(Self.noNames) }
 }
 
 /// A key with its value.
@@ -126,7 +128,7 @@ public struct InterfaceAddress: Sendable {
 }
 
 /// A DNS SRV record.
-public struct ServerRecord: Sendable {
+public struct SRVRecord: Sendable {
     /// The target host name, with a trailing dot.
     public var target: String
     /// The target port.

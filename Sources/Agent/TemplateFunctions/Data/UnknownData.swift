@@ -3,15 +3,15 @@
 struct UnknownData: TemplateData {
     let ownNode = ""
     let datacenter = ""
-    let now = Moment(seconds: 0)
+    let now = ZonedTime(seconds: 0)
 
-    func pair(under key: [UInt8]) -> Answer<StoredPair?> { .notYet }
-    func pairs(startingWith prefix: [UInt8]) -> Answer<[StoredPair]> { .notYet }
-    func services() -> Answer<[ServiceSummary]> { .notYet }
-    func instances(of service: String) -> Answer<[ServiceInstance]> { .notYet }
-    func nodes() -> Answer<[ServiceNode]> { .notYet }
-    func file(_ path: String) -> Answer<[UInt8]?> { .notYet }
-    func exists(_ path: String) -> Answer<Bool> { .notYet }
+    func pair(under key: [UInt8]) -> LookupResult<StoredPair?> { .notYet }
+    func pairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> { .notYet }
+    func services() -> LookupResult<[ServiceSummary]> { .notYet }
+    func instances(of service: String) -> LookupResult<[ServiceInstance]> { .notYet }
+    func nodes() -> LookupResult<[ServiceNode]> { .notYet }
+    func file(_ path: String) -> LookupResult<[UInt8]?> { .notYet }
+    func exists(_ path: String) -> LookupResult<Bool> { .notYet }
     func environment(_ name: String) -> [UInt8]? { nil }
-    func interfaces() -> Answer<[InterfaceAddress]> { .notYet }
+    func interfaces() -> LookupResult<[InterfaceAddress]> { .notYet }
 }

@@ -5,9 +5,9 @@ import JSONCoding
 enum JSONValues {
     /// Parses a JSON document.
     static func read(_ text: [UInt8]) throws(Failure) -> Value {
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             // Invalid UTF-8 becomes the replacement character.
-            let text = Texts.map(text) { $0 }
+            let text = Strings.map(text) { $0 }
             return value(
                 of: try JSONNode.parse(
                     text, maxDepth: Meter.maxValueDepth, requiring: .finiteNumbers))

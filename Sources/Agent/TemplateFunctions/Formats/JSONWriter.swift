@@ -4,7 +4,7 @@ import TextDecoding
 /// Serializes values as Go's `encoding/json` does: with sorted keys, and by default with `<`, `>`
 /// and `&` escaped.
 struct JSONWriter {
-    private var out: BoundedText
+    private var out: BoundedBuffer
     private let escapesHTML: Bool
     private let isPretty: Bool
     private let meter: Meter
@@ -14,7 +14,7 @@ struct JSONWriter {
         of value: Value, escapesHTML: Bool = true, isPretty: Bool = false, _ meter: Meter
     ) throws(Failure) -> [UInt8] {
         var writer = JSONWriter(
-            out: BoundedText(maxBytes: meter.limits.textBytes), escapesHTML: escapesHTML,
+            out: BoundedBuffer(maxBytes: meter.limits.textBytes), escapesHTML: escapesHTML,
             isPretty: isPretty, meter: meter)
         try writer.write(value, depth: 0)
         return writer.out.bytes

@@ -3,13 +3,13 @@ import TextDecoding
 
 /// Serializes maps as TOML: plain values first, then tables, each in key order.
 struct TOMLWriter {
-    private var out: BoundedText
+    private var out: BoundedBuffer
     private let meter: Meter
 
     /// Serializes a map or object as a document.
     static func text(of value: Value, _ meter: Meter) throws(Failure) -> [UInt8] {
         var writer = TOMLWriter(
-            out: BoundedText(maxBytes: meter.limits.textBytes), meter: meter)
+            out: BoundedBuffer(maxBytes: meter.limits.textBytes), meter: meter)
         guard let members = writer.members(of: value) else {
             throw Failure(
                 "a TOML document must be a map, not a value of type \(public: value.typeName)")

@@ -8,8 +8,8 @@ import TextDecoding
 struct YAMLWriter {
     /// The buffer that libyaml writes to.
     private final class Output {
-        var text: BoundedText
-        init(maxBytes: Int) { text = BoundedText(maxBytes: maxBytes) }
+        var text: BoundedBuffer
+        init(maxBytes: Int) { text = BoundedBuffer(maxBytes: maxBytes) }
     }
 
     private let emitter = UnsafeMutablePointer<yaml_emitter_t>.allocate(capacity: 1)

@@ -11,7 +11,7 @@ struct SprigFunctions {
     /// The functions by their unprefixed names.
     var table: FunctionTable {
         FunctionTable(joining: [
-            SprigTexts.functions, SprigTexts.expressions, SprigWords.functions,
+            SprigStrings.functions, SprigStrings.expressions, SprigWords.functions,
             SprigNumbers.functions,
             SprigLists.functions, SprigMaps.functions, SprigValues.functions,
             SprigTimes(data: data).table,

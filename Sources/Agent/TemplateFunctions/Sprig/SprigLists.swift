@@ -99,7 +99,7 @@ enum SprigLists {
             },
             "sortAlpha": Function(.any) { call in
                 .texts(
-                    SprigTexts.texts(call.arguments[0], call.meter)
+                    SprigStrings.texts(call.arguments[0], call.meter)
                         .sorted { $0.lexicographicallyPrecedes($1) })
             },
         ]

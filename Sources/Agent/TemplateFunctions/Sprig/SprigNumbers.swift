@@ -81,7 +81,7 @@ enum SprigNumbers {
         let step = numbers.count > 2 ? numbers[1] : direction
         guard step.signum() == direction else { return .text([]) }
         let list = try steps(start, end &+ direction, step, call.meter)
-        return .text(Texts.join(list.map { $0.written(call.meter) }, [0x20]))
+        return .text(Strings.join(list.map { $0.written(call.meter) }, [0x20]))
     }
 
     private static func rounded(_ call: Function.Call) throws(Failure) -> Value {

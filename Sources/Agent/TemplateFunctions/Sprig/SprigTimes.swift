@@ -6,7 +6,7 @@ struct SprigTimes {
     let data: any TemplateData
 
     /// Converts a time or a Unix timestamp; any other value means the current time.
-    private func moment(_ value: Value) -> Moment {
+    private func zonedTime(_ value: Value) -> ZonedTime {
         if case .object(let object) = value, let time = object as? TimeValue { return time.moment }
         var moment = data.now
         if case .integer(let seconds, _) = value.plain {
@@ -19,7 +19,7 @@ struct SprigTimes {
     private func format(
         _ layout: [UInt8], _ value: Value, zone: String, _ meter: Meter
     ) throws(Failure) -> Value {
-        let moment = moment(value)
+        let moment = zonedTime(value)
         switch zone {
         case "Local": return .text(try TimeLayout.format(moment, layout, meter))
         case "UTC", "": return .text(try TimeLayout.format(moment.inUTC, layout, meter))
@@ -33,7 +33,7 @@ struct SprigTimes {
                 "\(Quoting.quote(call.string(0))) is not a valid duration; write it as 90m or -1.5h"
             )
         }
-        var moment = moment(call.arguments[1])
+        var moment = zonedTime(call.arguments[1])
         let sum = Int64(moment.nanoseconds) + change % Durations.second
         moment.seconds += change / Durations.second + (sum < 0 ? -1 : sum / Durations.second)
         moment.nanoseconds = Int((sum + Durations.second) % Durations.second)
@@ -60,7 +60,7 @@ struct SprigTimes {
             },
             "date_modify": modify, "dateModify": modify, "must_date_modify": modify,
             "mustDateModify": modify,
-            "unixEpoch": Function(.any) { .string(String(moment($0.arguments[0]).seconds)) },
+            "unixEpoch": Function(.any) { .string(String(zonedTime($0.arguments[0]).seconds)) },
             "duration": Function(.any) { call in
                 let seconds = SprigNumbers.integer(call.arguments[0])
                 return .string(

@@ -9,7 +9,7 @@ enum SprigWords {
         var words: [[UnicodeScalar]] = []
         var word: [UnicodeScalar] = []
         for (place, scalar) in scalars.enumerated() {
-            if scalar == "_" || scalar == "-" || Texts.isSpace(scalar) {
+            if scalar == "_" || scalar == "-" || Strings.isSpace(scalar) {
                 words.append(word)
                 word = []
                 continue
@@ -33,14 +33,14 @@ enum SprigWords {
     /// Builds a function that joins the lower-case words with a separator.
     static func joined(by separator: UnicodeScalar) -> Function {
         Function(.text) { call in
-            let words = words(of: call.text(0)).map { text($0.map(Texts.lower)) }
-            return .text(Texts.join(words, Array(String(separator).utf8)))
+            let words = words(of: call.text(0)).map { text($0.map(Strings.lower)) }
+            return .text(Strings.join(words, Array(String(separator).utf8)))
         }
     }
 
     /// The word with its first letter in upper case and the rest in lower case.
     static func capitalized(_ word: [UnicodeScalar]) -> [UInt8] {
-        text(word.prefix(1).map(Texts.upper) + word.dropFirst().map(Texts.lower))
+        text(word.prefix(1).map(Strings.upper) + word.dropFirst().map(Strings.lower))
     }
 
     /// Builds a function that changes the first character of each space-separated word.
@@ -50,8 +50,8 @@ enum SprigWords {
         Function(.text) { call in
             var isFirst = true
             return .text(
-                Texts.map(call.text(0)) { scalar in
-                    defer { isFirst = Texts.isSpace(scalar) }
+                Strings.map(call.text(0)) { scalar in
+                    defer { isFirst = Strings.isSpace(scalar) }
                     return isFirst ? change(scalar) : scalar
                 })
         }
@@ -95,19 +95,20 @@ enum SprigWords {
             "kebabcase": joined(by: "-"),
             // A capital letter does not begin a word here: FirstName becomes Firstname.
             "camelcase": Function(.text) { call in
-                let words = words(of: Texts.lower(call.text(0)))
-                return .text(Texts.join(words.map(capitalized), []))
+                let words = words(of: Strings.lower(call.text(0)))
+                return .text(Strings.join(words.map(capitalized), []))
             },
-            "title": changingFirst(Texts.title),
-            "untitle": changingFirst(Texts.lower),
+            "title": changingFirst(Strings.title),
+            "untitle": changingFirst(Strings.lower),
             "initials": Function(.text) { call in
-                let words = call.text(0).split { Texts.isSpace(UnicodeScalar($0)) }
+                let words = call.text(0).split { Strings.isSpace(UnicodeScalar($0)) }
                 return .text(words.compactMap(\.first))
             },
             "swapcase": Function(.text) { call in
                 .text(
-                    Texts.map(call.text(0)) { scalar in
-                        scalar.properties.isUppercase ? Texts.lower(scalar) : Texts.upper(scalar)
+                    Strings.map(call.text(0)) { scalar in
+                        scalar.properties.isUppercase
+                            ? Strings.lower(scalar) : Strings.upper(scalar)
                     })
             },
             "wrap": Function(.int, .text) { call in

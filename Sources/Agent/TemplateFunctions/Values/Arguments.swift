@@ -58,7 +58,7 @@ extension Value {
     }
 }
 
-extension Answer {
+extension LookupResult {
     /// Returns the value. Otherwise it throws, which makes the template wait or the call fail.
     func get(_ what: String) throws -> Value {
         switch self {

@@ -15,7 +15,7 @@ extension IPAddress {
     func isIn(_ networks: [String]) -> Bool { networks.contains(where: isIn) }
 
     /// Private and special-purpose networks, by the number of the RFC that defines them.
-    static let documents: [String: [String]] = [
+    static let rfcNetworks: [String: [String]] = [
         "1918": ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"],
         "3927": ["169.254.0.0/16"],
         "4193": ["fc00::/7"],

@@ -10,18 +10,18 @@ struct MeteredExpression {
     /// Compiles a pattern.
     init(_ pattern: [UInt8], _ meter: Meter) throws(Failure) {
         self.meter = meter
-        expression = try Self.pay(meter) { (stepsLeft) throws(RegexFault) in
+        expression = try Self.charge(meter) { (stepsLeft) throws(RegexError) in
             try RegularExpression(pattern, stepsLeft: &stepsLeft)
         }
     }
 
-    private static func pay<Result>(
-        _ meter: Meter, for work: (inout Int) throws(RegexFault) -> Result
+    private static func charge<Result>(
+        _ meter: Meter, for work: (inout Int) throws(RegexError) -> Result
     ) throws(Failure) -> Result {
         let available = meter.limits.steps - meter.steps
         var stepsLeft = available
-        let result: Swift.Result<Result, RegexFault>
-        do throws(RegexFault) {
+        let result: Swift.Result<Result, RegexError>
+        do throws(RegexError) {
             result = .success(try work(&stepsLeft))
         } catch {
             result = .failure(error)
@@ -34,7 +34,7 @@ struct MeteredExpression {
 
     /// Whether the pattern matches anywhere in a string.
     func matches(_ text: [UInt8]) throws(Failure) -> Bool {
-        try Self.pay(meter) { (stepsLeft) throws(RegexFault) in
+        try Self.charge(meter) { (stepsLeft) throws(RegexError) in
             try expression.matches(text, stepsLeft: &stepsLeft)
         }
     }
@@ -43,7 +43,7 @@ struct MeteredExpression {
     func allMatches(
         in text: [UInt8], upTo count: Int = .max
     ) throws(Failure) -> [RegularExpression.Match] {
-        try Self.pay(meter) { (stepsLeft) throws(RegexFault) in
+        try Self.charge(meter) { (stepsLeft) throws(RegexError) in
             try expression.allMatches(in: text, upTo: count, stepsLeft: &stepsLeft)
         }
     }

@@ -52,19 +52,19 @@ enum TimeLayout {
 
     /// Formats a time with a layout.
     static func format(
-        _ moment: Moment, _ layout: [UInt8], _ meter: Meter
+        _ moment: ZonedTime, _ layout: [UInt8], _ meter: Meter
     ) throws(Failure) -> [UInt8] {
         try meter.spend(layout.count)
         return format(moment, layout)
     }
 
     /// Formats a time as Go's `Time.String` does.
-    static func text(of moment: Moment) -> String {
+    static func text(of moment: ZonedTime) -> String {
         let layout = "2006-01-02 15:04:05.999999999 -0700 MST"
         return String(decoding: format(moment, Array(layout.utf8)), as: UTF8.self)
     }
 
-    private static func format(_ moment: Moment, _ layout: [UInt8]) -> [UInt8] {
+    private static func format(_ moment: ZonedTime, _ layout: [UInt8]) -> [UInt8] {
         var out: [UInt8] = []
         var place = 0
         while place < layout.count {
@@ -124,7 +124,7 @@ enum TimeLayout {
             + String(repeating: pad, count: max(0, digits - text.count)) + text
     }
 
-    private static func text(of part: Part, _ moment: Moment) -> String {
+    private static func text(of part: Part, _ moment: ZonedTime) -> String {
         let fields = moment.fields
         switch part {
         case .month(let length): return String(months[fields.month - 1].prefix(length ?? 9))

@@ -3,9 +3,9 @@ import GoTemplate
 /// Go's `time.Time` and its methods, as in `datetime.Format "2006-01-02"` and `datetime.Year`.
 final class TimeValue: Object {
     let typeName = "time.Time"
-    let moment: Moment
+    let moment: ZonedTime
 
-    init(_ moment: Moment) { self.moment = moment }
+    init(_ moment: ZonedTime) { self.moment = moment }
 
     var text: String? { TimeLayout.text(of: moment) }
 
@@ -59,13 +59,13 @@ final class TimeValue: Object {
     }
 
     private static func add(
-        years: Int64, months: Int64, days: Int64, to moment: Moment
+        years: Int64, months: Int64, days: Int64, to moment: ZonedTime
     ) throws(Failure) -> Value {
         guard [years, months, days].allSatisfy({ $0.magnitude < 1_000_000 }) else {
             throw Failure("the number of years, months or days is out of range")
         }
         let fields = moment.fields
-        let day = Moment.days(
+        let day = ZonedTime.days(
             year: fields.year + Int(years), month: fields.month + Int(months),
             day: fields.day + Int(days))
         var later = moment

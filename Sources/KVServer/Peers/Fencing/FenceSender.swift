@@ -12,7 +12,7 @@ import Replica
 final class FenceSender: @unchecked Sendable {
     /// The retry delay. It is short because a restarted member of the source cluster serves clients
     /// until the fence reaches it.
-    private static let retryPause: TimeAmount = .milliseconds(250)
+    private static let retryDelay: TimeAmount = .milliseconds(250)
 
     private var plan: FencingPlan
     private let fence: Fence
@@ -54,14 +54,14 @@ final class FenceSender: @unchecked Sendable {
         dialer.exchange(fence.encoded(), with: endpoints[attempt % endpoints.count])
             .whenSuccess { [self] result in
                 guard !isClosed else { return }
-                take(result, from: index)
-                dialer.loop.scheduleTask(in: Self.retryPause) {
+                handle(result, from: index)
+                dialer.loop.scheduleTask(in: Self.retryDelay) {
                     self.send(to: index, attempt: attempt + 1)
                 }
             }
     }
 
-    private func take(_ result: PeerDialer.Exchange, from index: Int) {
+    private func handle(_ result: PeerDialer.Exchange, from index: Int) {
         switch result {
         case .unreachable: fail(index, "it is unreachable")
         case .closed:

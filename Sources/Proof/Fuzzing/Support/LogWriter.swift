@@ -29,7 +29,7 @@ struct LogWriter: ~Copyable {
                 case .perform(let operation): pending.append(operation)
                 case .durable(let token): durable = token
                 case .failed(let error): failure = error
-                case .entries, .entriesGone, .roomChanged: break
+                case .entries, .entriesGone, .diskSpaceChanged: break
                 }
             }
             guard !pending.isEmpty else { return }

@@ -12,7 +12,7 @@ struct ReplicaDriver: ~Copyable {
     private(set) var disk: MemoryDisk
     private(set) var now: Microseconds
     private(set) var failure: ReplicaFailure?
-    private(set) var answers: [RequestID: [Result<[UInt8], RequestFailure>]] = [:]
+    private(set) var responses: [RequestID: [Result<[UInt8], RequestFailure>]] = [:]
     private(set) var watchMessages: [[UInt8]] = []
     private(set) var watchFailures = 0
     /// The frames sent since the last `takeSent()`.
@@ -49,7 +49,7 @@ struct ReplicaDriver: ~Copyable {
         guard failure == nil else { return }
         var effects: [ReplicaEffect] = []
         replica.handle(event, now: now, into: &effects)
-        carryOut(effects)
+        execute(effects)
     }
 
     /// Advances the time to the next deadline and fires the timer, unless that is an hour or more
@@ -66,16 +66,16 @@ struct ReplicaDriver: ~Copyable {
         return sent
     }
 
-    private mutating func carryOut(_ effects: [ReplicaEffect]) {
+    private mutating func execute(_ effects: [ReplicaEffect]) {
         for effect in effects {
             switch effect {
             case .respond(let answered):
-                for answer in answered {
-                    answers[answer.request, default: []].append(.success(answer.message))
+                for response in answered {
+                    responses[response.request, default: []].append(.success(response.message))
                 }
             case .readRange(let id, let range, let view):
-                answers[id, default: []].append(read(range, on: view))
-            case .fail(let id, let failure): answers[id, default: []].append(.failure(failure))
+                responses[id, default: []].append(read(range, on: view))
+            case .fail(let id, let failure): responses[id, default: []].append(.failure(failure))
             case .sendPeer(let to, let frame): sent.append((to, frame))
             case .peerFault(_, let fault): faults.append(fault)
             case .disk(let operation): handle(.diskCompleted(operation.perform(on: &disk)))
@@ -84,8 +84,8 @@ struct ReplicaDriver: ~Copyable {
             case .writeSnapshot(let job): handle(.snapshotWritten(job.run(on: &disk)))
             case .runStoreJob(let job): if let event = job.run() { handle(event) }
             case .sendSnapshot(let to, _, _): handle(.snapshotSent(to: to, succeeded: false))
-            case .leaderChanged, .membersChanged, .roomChanged, .peerTooOld, .compacting,
-                .doubtChanged, .audit, .checkAgain, .validate, .diskStalled,
+            case .leaderChanged, .membersChanged, .diskSpaceChanged, .peerTooOld, .compacting,
+                .corruptionAlarmChanged, .audit, .revalidate, .validate, .diskStalled,
                 .transferringToPreferred:
                 break
             case .stop(let reason): failure = failure ?? reason

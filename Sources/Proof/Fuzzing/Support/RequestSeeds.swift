@@ -107,16 +107,16 @@ enum RequestSeeds {
     }
 }
 
-enum Answers {
+enum ResponseCheck {
     /// Checks that the generated code decodes the message and re-encodes it to the same bytes.
-    static func check<Answer: Message>(
-        _ message: [UInt8], as type: Answer.Type
-    ) throws(PropertyBreach) {
+    static func check<Response: Message>(
+        _ message: [UInt8], as type: Response.Type
+    ) throws(PropertyViolation) {
         var options = BinaryDecodingOptions()
         options.messageDepthLimit = 1_000
-        let answer = try? Answer(serializedBytes: message, options: options)
+        let response = try? Response(serializedBytes: message, options: options)
         try require(
-            answer.map(RequestSeeds.encoded) == message, "responses are canonical protobuf",
-            Answer.protoMessageName)
+            response.map(RequestSeeds.encoded) == message, "responses are canonical protobuf",
+            Response.protoMessageName)
     }
 }

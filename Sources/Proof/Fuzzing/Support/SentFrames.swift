@@ -19,7 +19,7 @@ struct SentFrames {
     }
 
     /// Drains and checks an engine's output, as its channel handler does at the end of a batch.
-    mutating func takeAll<Parsed>(from engine: inout Engine<Parsed>) throws(PropertyBreach) {
+    mutating func takeAll<Parsed>(from engine: inout Engine<Parsed>) throws(PropertyViolation) {
         while true {
             engine.pump()
             let buffer = engine.takeOutbound()
@@ -30,7 +30,7 @@ struct SentFrames {
     }
 
     /// Checks the next sent bytes, which must end at a frame boundary.
-    mutating func take(_ bytes: [UInt8]) throws(PropertyBreach) {
+    mutating func take(_ bytes: [UInt8]) throws(PropertyViolation) {
         byteCount += bytes.count
         pending = bytes[...]
         if expectsPreface, !pending.isEmpty {
@@ -43,7 +43,7 @@ struct SentFrames {
         for frame in frames { try take(frame) }
     }
 
-    private mutating func take(_ frame: WireFrame) throws(PropertyBreach) {
+    private mutating func take(_ frame: WireFrame) throws(PropertyViolation) {
         try require(!isOver, "nothing follows the GOAWAY of an error", "\(frame)")
         try require(frame.payload.count <= 65_536, "a frame has at most 64 KiB")
         if let openBlock {
@@ -69,11 +69,11 @@ struct SentFrames {
             try require(
                 frame.payload.count == 4 && increment > 0 && increment < 1 << 31,
                 "WINDOW_UPDATE is well formed")
-        default: throw PropertyBreach("only frames of RFC 9113 are sent", seen: "\(frame)")
+        default: throw PropertyViolation("only frames of RFC 9113 are sent", seen: "\(frame)")
         }
     }
 
-    private mutating func takeStreamFrame(_ frame: WireFrame) throws(PropertyBreach) {
+    private mutating func takeStreamFrame(_ frame: WireFrame) throws(PropertyViolation) {
         try require(frame.stream % 2 == 1, "stream IDs are odd", "\(frame)")
         if frame.type != 9 {
             try require(!ended.contains(frame.stream), "nothing follows a stream's end", "\(frame)")

@@ -57,7 +57,9 @@ enum StoreSeeds {
                     directory: DirectoryRecord(member: 1, start: 77, heldIndex: 3), checkIndex: 2,
                     stateHash: 9, opensCheck: true
                 ).encode()),
-            envelope(.clusterVersion, ClusterRules(version: 2, quotaBytes: 10_000).encode()),
+            envelope(
+                .clusterVersion,
+                ClusterVersionRecord(clusterVersion: 2, quotaBytes: 10_000).encode()),
             envelope(.alarm, AlarmRequest(action: .activate, member: 1, kind: .corrupt).encode()),
             Envelope.encode(
                 kind: .put, origin: Origin(member: 1, boot: 1, sequence: 2),
@@ -65,7 +67,9 @@ enum StoreSeeds {
                 extras: [1, 3, 0, 119, 104, 121],
                 body: RequestSeeds.encoded(RequestSeeds.put("key", "timed"))),
             envelope(.alarm, AlarmRequest(action: .deactivate, member: 0, kind: nil).encode()),
-            envelope(.clusterVersion, ClusterRules(version: 3, quotaBytes: 10_000).encode()),
+            envelope(
+                .clusterVersion,
+                ClusterVersionRecord(clusterVersion: 3, quotaBytes: 10_000).encode()),
             change(.addUser(AuthState.root, passwordHash: [36, 50])),
             change(.grantRole(AuthState.root, user: AuthState.root)),
             change(.addRole([114])),
@@ -80,7 +84,8 @@ enum StoreSeeds {
 
     /// Entries for the change history, validation rules, confirmed commits and last wills.
     private static let memory: [[UInt8]] = [
-        envelope(.clusterVersion, ClusterRules(version: 4, quotaBytes: 10_000).encode()),
+        envelope(
+            .clusterVersion, ClusterVersionRecord(clusterVersion: 4, quotaBytes: 10_000).encode()),
         envelope(
             .leaseGrant,
             RequestSeeds.encoded(Etcdserverpb_LeaseGrantRequest.with { ($0.ttl, $0.id) = (60, 8) })),
@@ -91,7 +96,7 @@ enum StoreSeeds {
         envelope(.put, RequestSeeds.encoded(RequestSeeds.put("martlet/history/k", "3"))),
         envelope(.put, RequestSeeds.encoded(RequestSeeds.put("martlet/rules/zz", "{}"))),
         envelope(
-            .provisional,
+            .confirmedCommit,
             RequestSeeds.encoded(
                 Martletpb_ProvisionalRequest.with { ($0.lease, $0.txn) = (8, RequestSeeds.txn) })),
         envelope(
@@ -102,7 +107,7 @@ enum StoreSeeds {
         envelope(
             .purge, RequestSeeds.encoded(Martletpb_PurgeRequest.with { $0.key = .init("key".utf8) })
         ),
-        envelope(.forget, [3, 0, 0, 0, 0, 0, 0, 0]),
+        envelope(.historyExpiry, [3, 0, 0, 0, 0, 0, 0, 0]),
         envelope(.leaseExpiry, LeaseExpiry(term: 1, ids: [8]).encode()),
         envelope(
             .will, RequestSeeds.encoded(Martletpb_WillRequest.with { $0.lease = 8 })),

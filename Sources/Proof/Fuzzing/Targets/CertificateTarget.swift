@@ -40,7 +40,7 @@ public struct CertificateTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let file = PEMFile(input)
         for block in file.blocks {
@@ -53,9 +53,9 @@ public struct CertificateTarget: FuzzTarget {
         case .success(let facts):
             trace.note("certificate")
             if !facts.names.isEmpty { trace.note("names") }
-            try Self.requireLine("\(CertificateObjection.otherName(facts, host: "a"))")
-            try Self.requireLine("\(CertificateObjection.unknownIssuer(facts, file: "ca.pem"))")
-            try Self.requireLine("\(CertificateObjection.expired(facts))")
+            try Self.requireLine("\(CertificateRejection.nameMismatch(facts, host: "a"))")
+            try Self.requireLine("\(CertificateRejection.unknownIssuer(facts, file: "ca.pem"))")
+            try Self.requireLine("\(CertificateRejection.expired(facts))")
         case .failure(let error): trace.note(error.reason)
         }
         do throws(MalformedBytes) {
@@ -68,12 +68,12 @@ public struct CertificateTarget: FuzzTarget {
 
     static func check(
         _ block: PEMFile.Block, writtenAs text: [UInt8]
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         try require(
             PEMFile(text).blocks.map(\.bytes) == [block.bytes], "a PEM block survives a round trip")
     }
 
-    static func requireLine(_ text: String) throws(PropertyBreach) {
+    static func requireLine(_ text: String) throws(PropertyViolation) {
         try require(
             !text.unicodeScalars.contains(where: \.isBreaking),
             "a certificate error fits on one line",

@@ -46,7 +46,7 @@ public struct EntryTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         var store = Store(limits: StoreLimits(quotaBytes: 20_000), membership: LogSeeds.membership)
         var twin = Store(limits: StoreLimits(quotaBytes: 20_000), membership: LogSeeds.membership)
@@ -78,7 +78,7 @@ public struct EntryTarget: FuzzTarget {
     /// Applies an entry, checks the per-entry properties, and returns the kind of outcome.
     private static func apply(
         _ envelope: Envelope, _ index: UInt64, _ store: inout Store
-    ) throws(PropertyBreach) -> String {
+    ) throws(PropertyViolation) -> String {
         let before = (store.revision, store.stateHash, store.logicalBytes)
         let changesBefore = store.changeCount
         let result = store.apply(envelope, index: index, term: 1)
@@ -98,23 +98,23 @@ public struct EntryTarget: FuzzTarget {
             preconditionFailure("a deletion is deferred only if the response has a size limit")
         case .failure(let error): return "failure \(error.message)"
         case .put:
-            try Answers.check(message, as: Etcdserverpb_PutResponse.self)
+            try ResponseCheck.check(message, as: Etcdserverpb_PutResponse.self)
         case .deleteRange:
-            try Answers.check(message, as: Etcdserverpb_DeleteRangeResponse.self)
+            try ResponseCheck.check(message, as: Etcdserverpb_DeleteRangeResponse.self)
         case .txn:
-            try Answers.check(message, as: Etcdserverpb_TxnResponse.self)
-        case .nothing, .compact, .leaseGrant, .leaseRevoke, .leaseCheckpoint, .leaseExpiry,
+            try ResponseCheck.check(message, as: Etcdserverpb_TxnResponse.self)
+        case .noop, .compact, .leaseGrant, .leaseRevoke, .leaseCheckpoint, .leaseExpiry,
             .leaseExpiryVoid, .configuration, .memberAttributes, .memberReport, .clusterVersion,
-            .auth, .will, .forgotten, .purged:
+            .auth, .will, .historyExpired, .purged:
             break
-        case .alarms, .resync: try Answers.check(message, as: Etcdserverpb_AlarmResponse.self)
+        case .alarms, .resync: try ResponseCheck.check(message, as: Etcdserverpb_AlarmResponse.self)
         }
         return "\(envelope.kind) \(changeCount.bitWidth - changeCount.leadingZeroBitCount)"
     }
 
     static func checkEqual(
         _ store: inout Store, _ twin: inout Store
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         let isEqual =
             store.stateHash == twin.stateHash && store.logicalBytes == twin.logicalBytes
             && store.revision == twin.revision
@@ -141,7 +141,7 @@ struct EntryCheck {
     /// Why the entry failed, if it did.
     var failure: String?
 
-    func check() throws(PropertyBreach) {
+    func check() throws(PropertyViolation) {
         let made = Int(after.revision - before.revision)
         try require(
             endsLeases && changeCount > 0

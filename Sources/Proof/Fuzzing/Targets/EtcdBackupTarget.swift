@@ -52,7 +52,7 @@ public struct EtcdBackupTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         var store = StoreImport()
         let summary: EtcdBackupSummary
@@ -75,15 +75,15 @@ public struct EtcdBackupTarget: FuzzTarget {
         return Behaviour(isAccepted: isRestored, trace)
     }
 
-    static func check(_ error: EtcdBackupError) throws(PropertyBreach) {
+    static func check(_ error: EtcdBackupError) throws(PropertyViolation) {
         if case .unreadable = error {
-            throw PropertyBreach("reads stay within the file")
+            throw PropertyViolation("reads stay within the file")
         }
     }
 
     private static func check(
         _ store: consuming StoreImport, _ summary: EtcdBackupSummary, _ trace: inout BehaviourTrace
-    ) throws(PropertyBreach) -> Bool {
+    ) throws(PropertyViolation) -> Bool {
         let keyCount = store.keyCount
         trace.note("\(keyCount) keys")
         let state: RestoredState
@@ -118,7 +118,7 @@ public struct EtcdBackupTarget: FuzzTarget {
     /// Checks the key count after the round trip. The restore itself adds one key.
     static func check(
         _ read: Result<Int, SnapshotError>, takenOver keyCount: Int
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         try require(
             read == .success(keyCount + 1), "an imported store survives a round trip", "\(read)"
         )

@@ -63,7 +63,7 @@ public struct MessageFramingTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         guard let first = input.first else { return Behaviour(isAccepted: false) }
         let found = try Self.assemble(input.dropFirst(), piece: Int(first) + 1)
         try Self.compare(found, Self.read(input.dropFirst()))
@@ -73,7 +73,7 @@ public struct MessageFramingTarget: FuzzTarget {
         return Behaviour(isAccepted: !found.isViolated, trace)
     }
 
-    static func compare(_ found: Reading, _ expected: Reading) throws(PropertyBreach) {
+    static func compare(_ found: Reading, _ expected: Reading) throws(PropertyViolation) {
         try require(
             found == expected, "the reference decoder finds the same messages",
             "\(found) and \(expected)")
@@ -81,7 +81,7 @@ public struct MessageFramingTarget: FuzzTarget {
 
     private static func assemble(
         _ bytes: ArraySlice<UInt8>, piece: Int
-    ) throws(PropertyBreach) -> Reading {
+    ) throws(PropertyViolation) -> Reading {
         var reading = Reading()
         var assembly = MessageAssembly()
         var rest = bytes
@@ -175,7 +175,7 @@ public struct HeaderBlockTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var ours = HeaderDecoder<HPACKHeaders>(maximumHeaderListBytes: Self.maximumListBytes) {
             fields, _ in fields
         }
@@ -189,7 +189,7 @@ public struct HeaderBlockTarget: FuzzTarget {
     static func check(
         _ input: [UInt8],
         decode: ([UInt8]) throws(HTTP2ConnectionError) -> HPACKHeaders
-    ) throws(PropertyBreach) -> Behaviour {
+    ) throws(PropertyViolation) -> Behaviour {
         var plain = HPACKDecoder(
             allocator: ByteBufferAllocator(), maxDynamicTableSize: 4_096,
             maxHeaderListSize: maximumListBytes)

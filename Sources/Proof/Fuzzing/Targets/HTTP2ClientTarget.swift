@@ -23,7 +23,7 @@ public struct HTTP2ClientTarget: FuzzTarget {
             + [[0x88], [0x3f, 0xe1, 0x1f], [0x20]]
     }
 
-    static let answerFields = [(":status", "200"), ("content-type", "application/grpc")]
+    static let responseFields = [(":status", "200"), ("content-type", "application/grpc")]
 
     /// Returns valid inputs to start from.
     public func seeds() -> [[UInt8]] {
@@ -32,30 +32,30 @@ public struct HTTP2ClientTarget: FuzzTarget {
         let message = WireFrame.message([10, 2, 8, 1])
         let ok = [("grpc-status", "0"), ("grpc-message", "")]
         let start: [WireFrame] = [.settings([(3, 100), (4, 30_000)]), .acknowledgement]
-        let answers: [WireFrame] = [
-            .headers(1, block(Self.answerFields)), .data(1, message),
+        let responses: [WireFrame] = [
+            .headers(1, block(Self.responseFields)), .data(1, message),
             .headers(1, block(ok), end: true),
-            .headers(3, block(Self.answerFields + ok), end: true),
-            .headers(5, block(Self.answerFields)), .data(5, message + message), .ping,
+            .headers(3, block(Self.responseFields + ok), end: true),
+            .headers(5, block(Self.responseFields)), .data(5, message + message), .ping,
         ]
         let refusals: [WireFrame] = [
             .headers(1, block([(":status", "503")]), end: true),
-            .headers(3, block([(":status", "100")])), .headers(3, block(Self.answerFields)),
+            .headers(3, block([(":status", "100")])), .headers(3, block(Self.responseFields)),
             .data(3, Array(message.dropLast())), .data(3, [1], end: true),
             WireFrame(type: 3, stream: 5, payload: WireFrame.word(7)),
-            .headers(7, block(Self.answerFields)), .windowUpdate(7, 100),
+            .headers(7, block(Self.responseFields)), .windowUpdate(7, 100),
             WireFrame(type: 7, payload: WireFrame.word(5) + WireFrame.word(0)),
         ]
-        return [start + answers, start + refusals].map { $0.flatMap(\.bytes) }
+        return [start + responses, start + refusals].map { $0.flatMap(\.bytes) }
     }
 
     /// Returns a mutated copy of an input.
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
-        WireFrame.mutate(input[...], fields: Self.answerFields + [("grpc-status", "0")], &mutator)
+        WireFrame.mutate(input[...], fields: Self.responseFields + [("grpc-status", "0")], &mutator)
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var random = Seeded(seed: stableHash(input))
         var whole = ClientDriver()
         try whole.run(input, piece: Int.max)
@@ -96,7 +96,7 @@ struct ClientDriver: ~Copyable {
 
     var behaviour: Behaviour { Behaviour(isAccepted: order.failure == nil, trace) }
 
-    mutating func run(_ input: [UInt8], piece: Int) throws(PropertyBreach) {
+    mutating func run(_ input: [UInt8], piece: Int) throws(PropertyViolation) {
         try sent.takeAll(from: &core.engine)
         var position = 0
         while position < input.count {
@@ -118,7 +118,7 @@ struct ClientDriver: ~Copyable {
             openCalls: order.openCount, sentBytes: sent.byteCount, receivedBytes: received)
     }
 
-    private mutating func takeEvents() throws(PropertyBreach) {
+    private mutating func takeEvents() throws(PropertyViolation) {
         while true {
             let event = core.nextEvent()
             if case .needsBytes = event { return }
@@ -140,7 +140,7 @@ struct ClientLoad {
     var sentBytes: Int
     var receivedBytes: Int
 
-    func check() throws(PropertyBreach) {
+    func check() throws(PropertyViolation) {
         try require(heldBytes <= 16_393, "at most one incomplete frame is buffered", "\(heldBytes)")
         try require(assemblyBytes <= 10_000, "incomplete messages are bounded")
         try require(
@@ -165,7 +165,7 @@ struct ClientOrder {
     var openCount: Int { Int(ClientDriver.callCount) - finished.count }
 
     /// Checks the next event and returns its kind.
-    mutating func take(_ event: borrowing ClientCore.Event) throws(PropertyBreach) -> String {
+    mutating func take(_ event: borrowing ClientCore.Event) throws(PropertyViolation) -> String {
         try require(failure == nil, "a failed connection has no events")
         switch event {
         case .needsBytes: return "needsBytes"
@@ -178,17 +178,17 @@ struct ClientOrder {
             finished.insert(tag)
             meaning.append("finished \(tag) \(outcome)")
             switch outcome {
-            case .answered(let status, _): return "answered \(status.code)"
+            case .responded(let status, _): return "answered \(status.code)"
             case .failed(let error): return "failed call \(error.reach) \(error.status.code)"
             }
         case .drained(_, let tag):
             try check(tag)
             return "drained"
-        case .settled: return "settled"
+        case .settingsReceived: return "settled"
         case .draining:
             meaning.append("draining")
             return "draining"
-        case .pingAnswered: return "pingAnswered"
+        case .pingAcknowledged: return "pingAnswered"
         case .failed(let error):
             failure = error.code.rawValue
             meaning.append("failed \(error.reason)")
@@ -196,7 +196,7 @@ struct ClientOrder {
         }
     }
 
-    private func check(_ tag: UInt64) throws(PropertyBreach) {
+    private func check(_ tag: UInt64) throws(PropertyViolation) {
         try require(
             (1...ClientDriver.callCount).contains(tag), "events carry an RPC's tag", "\(tag)")
         try require(!finished.contains(tag), "no event follows an RPC's end", "\(tag)")

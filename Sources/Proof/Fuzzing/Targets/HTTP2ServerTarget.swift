@@ -67,13 +67,13 @@ public struct HTTP2ServerTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var random = Seeded(seed: stableHash(input))
         let isTight = random.next() % 2 == 0
         if random.next() % 2 == 0 {
             // Inject faults: the socket is sometimes full, and the service resets streams and shuts
             // down.
-            var driver = ServerDriver(isTight: isTight, weather: random)
+            var driver = ServerDriver(isTight: isTight, faults: random)
             try driver.run(input, piece: 1 << Int(random.next() % 12))
             return driver.behaviour
         }
@@ -87,7 +87,7 @@ public struct HTTP2ServerTarget: FuzzTarget {
 }
 
 /// Checks that the same bytes produced the same events when chunked differently.
-func requireSameMeaning(_ whole: [String], _ pieces: [String]) throws(PropertyBreach) {
+func requireSameMeaning(_ whole: [String], _ pieces: [String]) throws(PropertyViolation) {
     try require(whole == pieces, "chunking does not affect the result", "\(whole) and \(pieces)")
 }
 
@@ -95,17 +95,17 @@ func requireSameMeaning(_ whole: [String], _ pieces: [String]) throws(PropertyBr
 struct ServerDriver: ~Copyable {
     private var core: ServerCore
     private let limits: HTTP2Limits
-    private var weather: Seeded?
+    private var faults: Seeded?
     private var sent = SentFrames(isServer: true)
     private var trace = BehaviourTrace()
     private(set) var order = ServerOrder()
     /// The total size of the responses so far.
-    private var answerBytes = 0
+    private var responseBytes = 0
     /// An upper bound on the connection's flow-control window that the peer has granted.
     private var grantedBytes = 65_535
     private var frameCount = 1
 
-    init(isTight: Bool, weather: Seeded? = nil) {
+    init(isTight: Bool, faults: Seeded? = nil) {
         var limits = HTTP2Limits()
         limits.maximumMessageBytes = 5_000
         limits.maximumAssemblyBytes = 10_000
@@ -120,19 +120,19 @@ struct ServerDriver: ~Copyable {
             limits.streamResetsPerSecond = 0
         }
         self.limits = limits
-        self.weather = weather
+        self.faults = faults
         core = ServerCore(limits: limits)
     }
 
     var behaviour: Behaviour { Behaviour(isAccepted: order.failure == nil, trace) }
 
-    mutating func run(_ input: [UInt8], piece: Int) throws(PropertyBreach) {
+    mutating func run(_ input: [UInt8], piece: Int) throws(PropertyViolation) {
         try sent.takeAll(from: &core.engine)
         countGrants(input)
         var position = 0
         while position < input.count {
             let end = min(input.count, position + min(piece, input.count))
-            if weather != nil { blow() }
+            if faults != nil { injectFault() }
             core.engine.receive(
                 ByteBuffer(bytes: input[position..<end]), nowNanoseconds: UInt64(position + 1))
             try takeEvents()
@@ -154,13 +154,13 @@ struct ServerDriver: ~Copyable {
         }
     }
 
-    private mutating func blow() {
-        switch weather!.next() % 8 {
+    private mutating func injectFault() {
+        switch faults!.next() % 8 {
         case 0: core.engine.isWritable = false
         case 1, 2: core.engine.isWritable = true
-        case 3 where weather!.next() % 8 == 0: core.engine.beginShutdown()
+        case 3 where faults!.next() % 8 == 0: core.engine.beginShutdown()
         case 4:
-            let id = UInt32(weather!.next() % 8)
+            let id = UInt32(faults!.next() % 8)
             if order.isOpen(id) {
                 core.engine.resetStream(StreamID(id), .cancel)
                 order.forget(id)
@@ -169,7 +169,7 @@ struct ServerDriver: ~Copyable {
         }
     }
 
-    private mutating func takeEvents() throws(PropertyBreach) {
+    private mutating func takeEvents() throws(PropertyViolation) {
         while true {
             let event = core.nextEvent()
             if case .needsBytes = event { return }
@@ -187,7 +187,7 @@ struct ServerDriver: ~Copyable {
             if id.rawValue % 16 == 7 { finish(id, GRPCStatus(.keyNotFound)) }
             if isEnd { finish(id, .ok) }
         case .message(let id, _, let message, let isLast):
-            answerBytes += 2 * message.count
+            responseBytes += 2 * message.count
             if id.rawValue % 8 == 5 {
                 core.beginMessage(id, byteCount: 2 * message.count)
                 core.engine.continueMessage(id, message)
@@ -208,7 +208,7 @@ struct ServerDriver: ~Copyable {
 
     private mutating func finish(_ id: StreamID, _ status: GRPCStatus) {
         core.finish(id, status, trailers: [("martlet-detail", "x")])
-        order.answered(id.rawValue)
+        order.responded(id.rawValue)
     }
 
     private func load(piece: Int) -> ServerLoad {
@@ -216,7 +216,7 @@ struct ServerDriver: ~Copyable {
             assemblyBytes: core.engine.assemblyBytes,
             heldBytes: core.engine.reader.heldByteCount - piece,
             openStreams: core.engine.streams.count, unsentBytes: core.engine.unsentBytes,
-            dataBytes: sent.dataBytes, sentBytes: sent.byteCount, answerBytes: answerBytes,
+            dataBytes: sent.dataBytes, sentBytes: sent.byteCount, responseBytes: responseBytes,
             grantedBytes: grantedBytes, frameCount: frameCount)
     }
 }
@@ -231,7 +231,7 @@ struct ServerLoad {
     var dataBytes: Int
     var sentBytes: Int
     /// The total size of the service's responses.
-    var answerBytes: Int
+    var responseBytes: Int
     /// An upper bound on the DATA bytes that the peer has allowed.
     var grantedBytes: Int
     /// An upper bound on the number of received frames.
@@ -241,7 +241,7 @@ struct ServerLoad {
     /// rejection that quotes the request, percent-encoded.
     private static let maximumReplyBytes = 5_000
 
-    func check(_ limits: HTTP2Limits) throws(PropertyBreach) {
+    func check(_ limits: HTTP2Limits) throws(PropertyViolation) {
         try require(
             assemblyBytes <= limits.maximumAssemblyBytes,
             "incomplete messages stay within their bound", "\(assemblyBytes)")
@@ -250,11 +250,12 @@ struct ServerLoad {
             openStreams <= limits.maximumConcurrentStreams,
             "open streams stay within their bound", "\(openStreams)")
         try require(
-            unsentBytes <= answerBytes + 500 * frameCount, "only responses are queued for sending",
+            unsentBytes <= responseBytes + 500 * frameCount,
+            "only responses are queued for sending",
             "\(unsentBytes)")
         try require(dataBytes <= grantedBytes, "sent DATA stays within the flow-control window")
         try require(
-            sentBytes <= 1_024 + 2 * answerBytes + Self.maximumReplyBytes * frameCount,
+            sentBytes <= 1_024 + 2 * responseBytes + Self.maximumReplyBytes * frameCount,
             "output is bounded by input", "\(sentBytes) bytes for \(frameCount) frames")
     }
 }
@@ -278,10 +279,10 @@ struct ServerOrder {
     mutating func forget(_ id: UInt32) { open.remove(id) }
 
     /// Records that the service has responded. It must receive no more events for the stream.
-    mutating func answered(_ id: UInt32) { finished.insert(id) }
+    mutating func responded(_ id: UInt32) { finished.insert(id) }
 
     /// Checks the next event and returns its kind.
-    mutating func take(_ event: borrowing ServerCore.Event) throws(PropertyBreach) -> String {
+    mutating func take(_ event: borrowing ServerCore.Event) throws(PropertyViolation) -> String {
         try require(failure == nil, "a failed connection has no events")
         switch event {
         case .needsBytes: return "needsBytes"
@@ -318,7 +319,7 @@ struct ServerOrder {
         }
     }
 
-    private func check(_ id: StreamID, _ tag: UInt64) throws(PropertyBreach) {
+    private func check(_ id: StreamID, _ tag: UInt64) throws(PropertyViolation) {
         try require(
             open.contains(id.rawValue) && !ended.contains(id.rawValue),
             "messages arrive between a request and its end", "\(id)")

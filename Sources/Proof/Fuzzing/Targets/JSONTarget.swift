@@ -77,7 +77,7 @@ public struct JSONTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         guard input.count >= 2 else { return Behaviour(isAccepted: false) }
         let transcoding = transcodings[Int(input[0]) % transcodings.count]
         let content = Array(input[2...])
@@ -89,17 +89,17 @@ public struct JSONTarget: FuzzTarget {
 /// A message type of the transcoder's table, paired with its generated type.
 struct Transcoding: Sendable {
     let name: MessageName
-    let checkText: @Sendable ([UInt8]) throws(PropertyBreach) -> Behaviour
-    let checkMessage: @Sendable ([UInt8]) throws(PropertyBreach) -> Behaviour
+    let checkText: @Sendable ([UInt8]) throws(PropertyViolation) -> Behaviour
+    let checkMessage: @Sendable ([UInt8]) throws(PropertyViolation) -> Behaviour
 
     init<Generated: Message & Equatable>(_ name: MessageName, _ type: Generated.Type) {
         self.name = name
-        checkText = { text throws(PropertyBreach) in
-            try Transcoding.check(text, type) { text throws(JSONReader.Fault) in
+        checkText = { text throws(PropertyViolation) in
+            try Transcoding.check(text, type) { text throws(JSONReader.ParseError) in
                 try name.messages(inJSON: text, maxCount: 1)
             }
         }
-        checkMessage = { message throws(PropertyBreach) in
+        checkMessage = { message throws(PropertyViolation) in
             try Transcoding.check(message, type) { message, text throws(WireError) in
                 try name.appendJSON(message[...], to: &text)
             }
@@ -110,7 +110,7 @@ struct Transcoding: Sendable {
     static func check<Generated: Message & Equatable>(
         _ text: [UInt8], _ type: Generated.Type,
         read: ([UInt8]) throws(JSONReader.Fault) -> [[UInt8]]
-    ) throws(PropertyBreach) -> Behaviour {
+    ) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         trace.note(Generated.protoMessageName)
         let message: [UInt8]
@@ -125,7 +125,7 @@ struct Transcoding: Sendable {
             return Behaviour(isAccepted: false, trace)
         }
         guard let ours = decoded(message, as: type) else {
-            throw PropertyBreach("decoded JSON is a valid protobuf message")
+            throw PropertyViolation("decoded JSON is a valid protobuf message")
         }
         for field in RawField.split(message[...]) ?? [] { trace.note("field \(field.number)") }
         var options = JSONDecodingOptions()
@@ -144,7 +144,7 @@ struct Transcoding: Sendable {
     static func check<Generated: Message & Equatable>(
         _ message: [UInt8], _ type: Generated.Type,
         write: ([UInt8], inout [UInt8]) throws(WireError) -> Void
-    ) throws(PropertyBreach) -> Behaviour {
+    ) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         trace.note(Generated.protoMessageName)
         var text: [UInt8] = []
@@ -157,7 +157,7 @@ struct Transcoding: Sendable {
         var options = JSONDecodingOptions()
         options.messageDepthLimit = 1_000
         guard let read = try? Generated(jsonUTF8Bytes: text, options: options) else {
-            throw PropertyBreach(
+            throw PropertyViolation(
                 "SwiftProtobuf accepts the encoded JSON",
                 seen: String(decoding: text, as: UTF8.self))
         }

@@ -26,24 +26,24 @@ public struct LogDamageTarget: FuzzTarget {
     public func mutate(_ input: [UInt8], _ mutator: inout Mutator) -> [UInt8] {
         var log = input.first ?? 0
         if mutator.once(in: 4) { log = UInt8(mutator.below(LogSeeds.all.count)) }
-        var blows = stride(from: 1, to: input.count, by: 5).map {
+        var faults = stride(from: 1, to: input.count, by: 5).map {
             Array(input[$0..<min($0 + 5, input.count)])
         }
         if mutator.once(in: 2) {
-            blows.append([UInt8(mutator.below(5)), UInt8(mutator.below(2))] + mutator.bytes(3))
+            faults.append([UInt8(mutator.below(5)), UInt8(mutator.below(2))] + mutator.bytes(3))
         }
-        mutator.rearrange(&blows) { blow, mutator in blow = mutator.damage(blow) }
-        return [log] + blows.prefix(24).flatMap { ($0 + [0, 0, 0, 0, 0]).prefix(5) }
+        mutator.rearrange(&faults) { fault, mutator in fault = mutator.damage(fault) }
+        return [log] + faults.prefix(24).flatMap { ($0 + [0, 0, 0, 0, 0]).prefix(5) }
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         guard let first = input.first else { return Behaviour(isAccepted: false) }
         let log = Self.logs[Int(first) % Self.logs.count]
         var trace = BehaviourTrace()
         var disk = log.disk
         for start in stride(from: 1, to: input.count - 4, by: 5) {
-            trace.note(Self.strike(&disk, Array(input[start..<(start + 5)])))
+            trace.note(Self.corrupt(&disk, Array(input[start..<(start + 5)])))
         }
         let recovered: RecoveredLog
         do throws(LogError) {
@@ -63,10 +63,10 @@ public struct LogDamageTarget: FuzzTarget {
     /// after the prefix is corrupt.
     static func check(
         _ state: LogState, of log: WrittenLog, _ disk: inout MemoryDisk
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         let intact = log.intactBatches(&disk)
         guard let last = intact.last(where: \.isIntact) else {
-            throw PropertyBreach("a log without an intact batch is rejected")
+            throw PropertyViolation("a log without an intact batch is rejected")
         }
         let needed = log.states[last.position...]
         try require(
@@ -74,33 +74,33 @@ public struct LogDamageTarget: FuzzTarget {
             "batch \(last.position) of \(intact.count) is intact")
     }
 
-    private static func strike(_ disk: inout MemoryDisk, _ blow: [UInt8]) -> String {
-        let file = LogImage.file(Int(blow[1]) % LogImage.maximumSegments)
+    private static func corrupt(_ disk: inout MemoryDisk, _ fault: [UInt8]) -> String {
+        let file = LogImage.file(Int(fault[1]) % LogImage.maximumSegments)
         guard var bytes = try? disk.bytes(of: file), !bytes.isEmpty else { return "nothing" }
-        let place = (Int(blow[2]) << 8 | Int(blow[3])) % bytes.count
+        let place = (Int(fault[2]) << 8 | Int(fault[3])) % bytes.count
         let sector = place / LogImage.sectorBytes * LogImage.sectorBytes
         let sectorEnd = min(bytes.count, sector + LogImage.sectorBytes)
         defer { disk.put(file, bytes) }
-        switch blow[0] % 5 {
+        switch fault[0] % 5 {
         case 0:
-            bytes[place] ^= max(1, blow[4])
+            bytes[place] ^= max(1, fault[4])
             return "flip"
         case 1:
             for position in sector..<sectorEnd { bytes[position] = 0 }
             return "lost sector"
         case 2:
-            let source = Int(blow[4]) % (bytes.count / LogImage.sectorBytes) * LogImage.sectorBytes
+            let source = Int(fault[4]) % (bytes.count / LogImage.sectorBytes) * LogImage.sectorBytes
             let content = Array(bytes[source..<(source + LogImage.sectorBytes)])
             bytes.replaceSubrange(sector..<(sector + LogImage.sectorBytes), with: content)
             return "misdirected write"
         case 3:
-            let source = LogImage.file(Int(blow[4]) % LogImage.maximumSegments)
+            let source = LogImage.file(Int(fault[4]) % LogImage.maximumSegments)
             if let other = try? disk.bytes(of: source), other.count >= sectorEnd {
                 bytes.replaceSubrange(sector..<sectorEnd, with: other[sector..<sectorEnd])
             }
             return "sector of another file"
         default:
-            for position in sector..<sectorEnd { bytes[position] = blow[4] &* UInt8(position & 7) }
+            for position in sector..<sectorEnd { bytes[position] = fault[4] &* UInt8(position & 7) }
             return "garbage"
         }
     }

@@ -66,7 +66,7 @@ public struct LogTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let image = LogImage(input)
         var disk = image.disk()
@@ -80,7 +80,7 @@ public struct LogTarget: FuzzTarget {
             return Behaviour(isAccepted: false, trace)
         }
         try require(disk.callCount == calls, "recovery does not modify the disk")
-        try Self.checkSense(recovered)
+        try Self.checkConsistency(recovered)
         trace.note(recovered.tornTail == nil ? "whole" : "torn")
         trace.note(recovered.entries.isEmpty ? "empty" : "entries")
         let tail = recovered.tail
@@ -104,7 +104,7 @@ public struct LogTarget: FuzzTarget {
         }
     }
 
-    static func checkSense(_ log: RecoveredLog) throws(PropertyBreach) {
+    static func checkConsistency(_ log: RecoveredLog) throws(PropertyViolation) {
         var last = log.base.index
         for entry in log.entries {
             try require(
@@ -119,7 +119,7 @@ public struct LogTarget: FuzzTarget {
     /// ones.
     static func checkContinuation(
         _ recovered: RecoveredLog, _ disk: MemoryDisk
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         var writer = LogWriter(opening: disk, recovered)
         let new = LogEntry(
             index: recovered.lastIndex + 1, term: recovered.vote.term, bytes: [1, 2, 3])
@@ -131,7 +131,7 @@ public struct LogTarget: FuzzTarget {
         do throws(LogError) {
             again = try LogRecovery.open(&writer.disk, identity: LogImage.identity)
         } catch {
-            throw PropertyBreach("a log can be reopened after an append", seen: "\(error)")
+            throw PropertyViolation("a log can be reopened after an append", seen: "\(error)")
         }
         try require(
             again.entries == recovered.entries + [new], "a log keeps its entries after an append")
@@ -143,7 +143,7 @@ public struct LogTarget: FuzzTarget {
     /// Starts a member from the directory. It must either run or fail with a typed error.
     private static func startReplica(
         _ disk: MemoryDisk, _ trace: inout BehaviourTrace
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         var disk = disk
         let recovered: RecoveredReplica
         do throws(LogError) {

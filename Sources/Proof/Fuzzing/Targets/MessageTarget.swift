@@ -74,7 +74,7 @@ public struct MessageTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         guard let selector = input.first else { return Behaviour(isAccepted: false) }
         let type = types[Int(selector) % types.count]
         return try Self.roundTrip(Array(input.dropFirst()), as: type)
@@ -82,14 +82,14 @@ public struct MessageTarget: FuzzTarget {
 
     private static func roundTrip<Value: Message & Equatable>(
         _ bytes: [UInt8], as type: Value.Type
-    ) throws(PropertyBreach) -> Behaviour {
+    ) throws(PropertyViolation) -> Behaviour {
         try roundTrip(bytes, name: type.protoMessageName) { try type.init(serializedBytes: $0) }
     }
 
     /// Checks that a decoded message is unchanged after encoding and decoding it again.
     static func roundTrip<Value: Message & Equatable>(
         _ bytes: [UInt8], name: String, decode: ([UInt8]) throws -> Value
-    ) throws(PropertyBreach) -> Behaviour {
+    ) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         trace.note(name)
         let value: Value

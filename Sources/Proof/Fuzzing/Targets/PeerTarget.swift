@@ -81,14 +81,14 @@ public struct PeerTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         guard let first = input.first,
             let scene = Scene(rawValue: first % UInt8(Scene.allCases.count))
         else { return Behaviour(isAccepted: false) }
         var trace = BehaviourTrace()
         trace.note("\(scene)")
         var driver = try Self.member(scene)
-        var watch = MemberWatch(driver.status)
+        var watch = MonotonicityCheck(driver.status)
         for part in Parts.split(input.dropFirst()) where !part.isEmpty {
             let frame = Array(part.dropFirst())
             let peer: MemberID = part[0] & 1 == 0 ? 2 : 3
@@ -116,58 +116,58 @@ public struct PeerTarget: FuzzTarget {
     static func checkCodec(
         _ frame: [UInt8], from peer: MemberID,
         encode: (PeerMessage) -> [UInt8] = PeerCodec.encode
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         guard let message = try? PeerCodec.decode(frame, from: peer, to: 1) else { return }
         let written = encode(message)
         guard let again = try? PeerCodec.decode(written, from: peer, to: 1) else {
-            throw PropertyBreach("an encoded frame can be decoded")
+            throw PropertyViolation("an encoded frame can be decoded")
         }
         try require(again == message, "a frame survives a round trip")
     }
 
     static func checkSent(
         _ frame: [UInt8], to: MemberID, _ trace: inout BehaviourTrace
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         do throws(PeerFault) {
             switch try PeerCodec.decode(frame, from: 1, to: to) {
             case .raft(let message, _):
                 trace.note("sends " + String("\(message.body)".prefix { $0 != "(" }))
             case .forward: trace.note("sends forward")
-            case .forwardRefused: trace.note("sends forwardRefused")
-            case .leaseCall: trace.note("sends leaseCall")
-            case .leaseAnswer: trace.note("sends leaseAnswer")
-            case .memberCall: trace.note("sends memberCall")
-            case .stateWanted: trace.note("sends stateWanted")
+            case .forwardRejected: trace.note("sends forwardRefused")
+            case .leaseRequest: trace.note("sends leaseCall")
+            case .leaseResponse: trace.note("sends leaseAnswer")
+            case .memberRequest: trace.note("sends memberCall")
+            case .snapshotRequest: trace.note("sends stateWanted")
             case .placement: trace.note("sends placement")
             case .steppedDown: trace.note("sends steppedDown")
             case .leaderHold: trace.note("sends leaderHold")
-            case .memberRefused: trace.note("sends memberRefused")
+            case .memberRejected: trace.note("sends memberRefused")
             }
         } catch {
-            throw PropertyBreach("peers can decode every sent frame", seen: error.reason)
+            throw PropertyViolation("peers can decode every sent frame", seen: error.reason)
         }
     }
 
-    static func kind(_ failure: ReplicaFailure) throws(PropertyBreach) -> String {
+    static func kind(_ failure: ReplicaFailure) throws(PropertyViolation) -> String {
         switch failure {
         case .diverged: return "diverged"
-        case .outdatedDirectory: return "outdatedDirectory"
+        case .staleDirectory: return "outdatedDirectory"
         case .unreadableEntry: return "unreadable entry"
-        case .log(let error): throw PropertyBreach("no frame corrupts the log", seen: "\(error)")
+        case .log(let error): throw PropertyViolation("no frame corrupts the log", seen: "\(error)")
         }
     }
 
     /// Checks that the member can restart, whatever it has accepted from a peer.
     static func checkDisk(
         _ disk: MemoryDisk, _ last: MemberStatus
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         var disk = disk
         let recovered: RecoveredReplica
         do throws(LogError) {
             recovered = try RecoveredReplica.open(
                 &disk, identity: LogImage.identity, limits: StoreLimits())
         } catch {
-            throw PropertyBreach("the disk stays readable", seen: "\(error)")
+            throw PropertyViolation("the disk stays readable", seen: "\(error)")
         }
         let driver = ReplicaDriver(recovered, disk: disk, settings: ReplicaDriver.smallSettings)
         try require(
@@ -178,18 +178,18 @@ public struct PeerTarget: FuzzTarget {
 
     // MARK: The member under test
 
-    static func member(_ scene: UInt8) throws(PropertyBreach) -> ReplicaDriver {
+    static func member(_ scene: UInt8) throws(PropertyViolation) -> ReplicaDriver {
         try member(Scene(rawValue: scene % UInt8(Scene.allCases.count)) ?? .fresh)
     }
 
-    private static func member(_ scene: Scene) throws(PropertyBreach) -> ReplicaDriver {
+    private static func member(_ scene: Scene) throws(PropertyViolation) -> ReplicaDriver {
         var disk = MemoryDisk()
         try? RecoveredReplica.initialize(
             &disk, identity: LogImage.identity, membership: membership, settings: LogImage.settings)
         guard
             let recovered = try? RecoveredReplica.open(
                 &disk, identity: LogImage.identity, limits: StoreLimits())
-        else { throw PropertyBreach("a new data directory must open") }
+        else { throw PropertyViolation("a new data directory must open") }
         var driver = ReplicaDriver(recovered, disk: disk, settings: ReplicaDriver.smallSettings)
         driver.handle(.start)
         driver.handle(.peerConnected(2))
@@ -206,12 +206,12 @@ public struct PeerTarget: FuzzTarget {
 }
 
 /// Checks that a running member's term and indexes never decrease.
-struct MemberWatch {
+struct MonotonicityCheck {
     private(set) var last: MemberStatus
 
     init(_ status: MemberStatus) { last = status }
 
-    mutating func take(_ status: MemberStatus) throws(PropertyBreach) {
+    mutating func take(_ status: MemberStatus) throws(PropertyViolation) {
         try require(status.term >= last.term, "a term never decreases")
         try require(status.commitIndex >= last.commitIndex, "the commit index never decreases")
         try require(status.appliedIndex >= last.appliedIndex, "the applied index never decreases")
@@ -270,8 +270,8 @@ enum PeerTraffic {
             let message = Message(from: 2, to: 1, term: 2, body: body)
             return [0] + PeerCodec.encode(.raft(message, entryBytes: []))
         }
-            + [nil, .init(term: 2, hasNoRoom: true)].map { reason in
-                [0] + PeerCodec.encode(.forwardRefused(.init(sequences: [1, 2], reason: reason)))
+            + [nil, .init(term: 2, isDiskFull: true)].map { reason in
+                [0] + PeerCodec.encode(.forwardRejected(.init(sequences: [1, 2], reason: reason)))
             }
     }()
 

@@ -69,7 +69,7 @@ public struct RequestTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         guard let selector = input.first else { return Behaviour(isAccepted: false) }
         return try pairs[Int(selector) % pairs.count].check(Array(input.dropFirst()))
     }
@@ -84,7 +84,7 @@ public struct RequestTarget: FuzzTarget {
 }
 
 /// Identifies the messages that contain a oneof of messages, in which the last field wins.
-enum OneofPlace: Sendable {
+enum OneofContext: Sendable {
     case none
     /// The message is a `WatchRequest`.
     case watch
@@ -103,7 +103,7 @@ enum OneofPlace: Sendable {
     }
 
     /// Returns the kind of message nested in a field.
-    func inside(_ number: UInt64) -> OneofPlace {
+    func inside(_ number: UInt64) -> OneofContext {
         switch (self, number) {
         case (.txn, 2), (.txn, 3): .operation
         case (.operation, 4): .txn
@@ -114,13 +114,13 @@ enum OneofPlace: Sendable {
 
 /// A hand-written request type, paired with its generated type.
 struct Pair: Sendable {
-    let check: @Sendable ([UInt8]) throws(PropertyBreach) -> Behaviour
+    let check: @Sendable ([UInt8]) throws(PropertyViolation) -> Behaviour
 
     init<Hot: HotRequest, Generated: Message & Equatable>(
-        _ hot: Hot.Type, _ generated: Generated.Type, oneofs: OneofPlace = .none,
+        _ hot: Hot.Type, _ generated: Generated.Type, oneofs: OneofContext = .none,
         canonical: @escaping @Sendable (inout Generated) -> Void = { _ in }
     ) {
-        check = { bytes throws(PropertyBreach) in
+        check = { bytes throws(PropertyViolation) in
             try Pair.agree(
                 bytes, oneofs: oneofs, canonical: canonical,
                 decode: { bytes throws(WireError) -> Hot in try Hot(decoding: bytes) })
@@ -129,9 +129,9 @@ struct Pair: Sendable {
 
     /// Checks that both decoders agree on an input.
     static func agree<Hot: HotRequest, Generated: Message & Equatable>(
-        _ bytes: [UInt8], oneofs: OneofPlace, canonical: (inout Generated) -> Void,
+        _ bytes: [UInt8], oneofs: OneofContext, canonical: (inout Generated) -> Void,
         decode: (ArraySlice<UInt8>) throws(WireError) -> Hot
-    ) throws(PropertyBreach) -> Behaviour {
+    ) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         trace.note(Generated.protoMessageName)
         let whole = try? decoded(bytes, as: Generated.self)
@@ -166,9 +166,9 @@ struct Pair: Sendable {
         try require(again == hot, "an encoded value decodes to the same value")
         // SwiftProtobuf merges a singular message field that occurs twice. Our decoder keeps the
         // last one, as etcd's does.
-        let standing = lastStanding(bytes, oneofs)
+        let standing = withoutOverriddenFields(bytes, oneofs)
         guard var expected = try? decoded(standing, as: Generated.self) else {
-            throw PropertyBreach("an accepted message without its overridden fields is accepted")
+            throw PropertyViolation("an accepted message without its overridden fields is accepted")
         }
         canonical(&expected)
         let meaning = try? decoded(written, as: Generated.self)
@@ -188,7 +188,7 @@ struct Pair: Sendable {
     }
 
     /// Returns the message without the oneof fields that a later field overrides.
-    static func lastStanding(_ bytes: [UInt8], _ place: OneofPlace) -> [UInt8] {
+    static func withoutOverriddenFields(_ bytes: [UInt8], _ place: OneofContext) -> [UInt8] {
         guard place != .none, let fields = RawField.split(bytes[...]) else { return bytes }
         func isMember(_ field: RawField) -> Bool {
             field.wireType == 2 && place.members?.contains(field.number) == true
@@ -201,7 +201,7 @@ struct Pair: Sendable {
                 out += field.raw
                 continue
             }
-            let content = lastStanding(Array(field.content), inside)
+            let content = withoutOverriddenFields(Array(field.content), inside)
             out += ProtobufTree.varint(field.number << 3 | 2)
             out += ProtobufTree.varint(UInt64(content.count)) + content
         }

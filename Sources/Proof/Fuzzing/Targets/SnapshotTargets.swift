@@ -82,7 +82,7 @@ public struct SnapshotContentTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         var store: Store
         do throws(KVCore.SnapshotError) {
@@ -110,14 +110,14 @@ public struct SnapshotContentTarget: FuzzTarget {
 
     /// Checks that the store survives a snapshot round trip, and that `input` decodes to the same
     /// store in small chunks.
-    static func check(_ store: inout Store, _ input: [UInt8]) throws(PropertyBreach) {
+    static func check(_ store: inout Store, _ input: [UInt8]) throws(PropertyViolation) {
         let written = StoreSeeds.content(&store)
         for (bytes, piece) in [(written, Int.max), (input, 7)] {
             var again: Store
             do throws(KVCore.SnapshotError) {
                 again = try decode(bytes, piece: piece)
             } catch {
-                throw PropertyBreach("a decoded store can be decoded again", seen: "\(error)")
+                throw PropertyViolation("a decoded store can be decoded again", seen: "\(error)")
             }
             let hashes = (try? store.hashKV(revision: 0), try? again.hashKV(revision: 0))
             let isSame =
@@ -130,7 +130,7 @@ public struct SnapshotContentTarget: FuzzTarget {
     }
 
     /// Checks that the store can read all keys, apply a put and compact.
-    static func use(_ store: inout Store) throws(PropertyBreach) {
+    static func use(_ store: inout Store) throws(PropertyViolation) {
         var all = RangeRequest()
         (all.key, all.rangeEnd) = ([0], [0])
         let count = (try? store.range(all))?.count
@@ -269,7 +269,7 @@ public struct SnapshotFileTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let reading = Self.read(input, piece: Int.max)
         let pieces = Self.read(input, piece: 13)
@@ -292,7 +292,7 @@ public struct SnapshotFileTarget: FuzzTarget {
 
     static func check(
         _ reading: Reading, _ pieces: Reading, fileBytes: Int
-    ) throws(PropertyBreach) {
+    ) throws(PropertyViolation) {
         try require(
             pieces == reading, "chunking does not affect the result",
             "\(pieces.error ?? "none") and \(reading.error ?? "none")")
@@ -301,7 +301,7 @@ public struct SnapshotFileTarget: FuzzTarget {
             "the content size is bounded by LZ4's maximum ratio")
     }
 
-    static func check(_ reading: Reading, loaded base: LogBase) throws(PropertyBreach) {
+    static func check(_ reading: Reading, loaded base: LogBase) throws(PropertyViolation) {
         try require(
             reading.error == nil && base == reading.base,
             "the loaded snapshot matches the file's header")

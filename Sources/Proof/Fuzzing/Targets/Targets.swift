@@ -4,7 +4,7 @@ public enum Targets {
     public static let all: [any FuzzTarget] = [
         RequestTarget(), MessageTarget(), HTTP2ServerTarget(), HTTP2ClientTarget(),
         MessageFramingTarget(), HeaderBlockTarget(), LogTarget(), LogDamageTarget(),
-        SnapshotFileTarget(), SnapshotContentTarget(), EntryTarget(), CallTarget(),
+        SnapshotFileTarget(), SnapshotContentTarget(), EntryTarget(), ClientRequestTarget(),
         PeerTarget(), EtcdBackupTarget(), JSONTarget(), CertificateTarget(),
         ValueRulesTarget(),
     ]

@@ -1,4 +1,4 @@
-import ValueRules
+import Validation
 
 /// Fuzzes validation rules and the values that they check. An input is a rule, a zero byte and a
 /// value.
@@ -61,29 +61,29 @@ public struct ValueRulesTarget: FuzzTarget {
     }
 
     /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyBreach) -> Behaviour {
+    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let (text, value) = Self.parts(of: input)
         // An error message quotes the input at one end, so the other end identifies the kind of
         // error.
         let letters = { (reason: String) in reason.filter { $0.isLetter && $0.isASCII } }
-        let rule: ValueRule
-        do throws(RuleFault) {
-            rule = try ValueRule(text)
+        let rule: ValidationRule
+        do throws(InvalidRuleError) {
+            rule = try ValidationRule(text)
         } catch {
             trace.note("no rule: \(letters(error.reason).suffix(12))")
-            try Self.check(error.place, in: text)
+            try Self.check(error.position, in: text)
             return Behaviour(isAccepted: false, trace)
         }
         trace.note(String(rule.text.prefix { $0 != " " }))
         let fault = rule.check(value)
         trace.note(fault.map { String(letters($0.reason).prefix(12)) } ?? "fits")
-        if let fault { try Self.check(fault.place, in: value) }
-        try Self.check(fault, by: try? ValueRule(rule.text), of: value)
+        if let fault { try Self.check(fault.position, in: value) }
+        try Self.check(fault, by: try? ValidationRule(rule.text), of: value)
         return Behaviour(isAccepted: true, trace)
     }
 
-    static func check(_ place: TextPlace, in text: [UInt8]) throws(PropertyBreach) {
+    static func check(_ place: TextPosition, in text: [UInt8]) throws(PropertyViolation) {
         // YAML has other line terminators besides LF.
         let lines = String(decoding: text, as: UTF8.self).split(
             omittingEmptySubsequences: false, whereSeparator: \.isNewline)
@@ -93,9 +93,9 @@ public struct ValueRulesTarget: FuzzTarget {
     }
 
     static func check(
-        _ fault: ValueFault?, by written: ValueRule?, of value: [UInt8]
-    ) throws(PropertyBreach) {
-        guard let written else { throw PropertyBreach("a formatted rule can be parsed") }
+        _ fault: InvalidValueError?, by written: ValidationRule?, of value: [UInt8]
+    ) throws(PropertyViolation) {
+        guard let written else { throw PropertyViolation("a formatted rule can be parsed") }
         try require(
             written.check(value) == fault, "a rule survives a round trip",
             "\(written.text): \(fault.map(\.description) ?? "fits")")

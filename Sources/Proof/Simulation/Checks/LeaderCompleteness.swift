@@ -5,13 +5,13 @@ struct LeaderCompleteness {
     private var leaders: [MemberID: Term] = [:]
 
     mutating func observe(
-        _ member: borrowing some MemberView & ~Copyable, canon: borrowing CommittedCanon
+        _ member: borrowing some MemberView & ~Copyable, history: borrowing CommittedHistory
     ) throws(Violation) {
         let term = member.term
         let id = member.id
         guard member.isLeader, leaders[id] != term else { return }
         leaders[id] = term
-        let last = canon.last
+        let last = history.last
         guard last.index == 0 || last.term >= term || member.position(at: last.index) == last
         else {
             let mine = member.position(at: last.index)?.label ?? "nothing"

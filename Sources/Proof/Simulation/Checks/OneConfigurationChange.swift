@@ -3,10 +3,10 @@ import RaftCore
 /// Checks that a leader's log has at most one uncommitted configuration (thesis 4.1).
 struct OneConfigurationChange {
     func observe(
-        _ member: borrowing some MemberView & ~Copyable, canon: borrowing CommittedCanon
+        _ member: borrowing some MemberView & ~Copyable, history: borrowing CommittedHistory
     ) throws(Violation) {
         guard member.isLeader else { return }
-        let count = member.configurations(behind: canon.last.index)
+        let count = member.configurations(behind: history.last.index)
         guard count <= 1 else {
             throw Violation(
                 "OneConfigurationChange",

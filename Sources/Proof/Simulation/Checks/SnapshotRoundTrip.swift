@@ -6,7 +6,7 @@ enum SnapshotRoundTrip {
     static func check(_ view: StoreView) throws(Violation) {
         // Snapshots of cluster version 1 contain neither the quota nor the size of the rejected
         // write.
-        guard view.clusterVersion > ClusterRules.firstVersion else { return }
+        guard view.clusterVersion > ClusterVersionRecord.firstVersion else { return }
         var encoder = SnapshotEncoder(view)
         var decoder = SnapshotDecoder()
         let copy: StoreView
@@ -24,8 +24,8 @@ enum SnapshotRoundTrip {
         let differing = Set(fields(of: view)).symmetricDifference(fields(of: copy))
             // This field is unused before this cluster version, and is reset on the upgrade.
             .filter {
-                view.clusterVersion >= ClusterRules.versionWithMemory
-                    || !$0.hasPrefix(".memory.deletions")
+                view.clusterVersion >= ClusterVersionRecord.versionWithChangeHistory
+                    || !$0.hasPrefix(".extensionState.deletions")
             }
         if let field = differing.min() {
             throw Violation("SnapshotRoundTrip", "a snapshot changes \(field.prefix(200))")

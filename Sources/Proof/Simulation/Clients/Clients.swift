@@ -8,7 +8,7 @@ import Replica
 struct Clients {
     struct Session {
         var member: Int
-        var call: CallID?
+        var requestID: SimulatedRequestID?
         /// The user of the session's last login.
         var principal: Principal?
     }
@@ -24,11 +24,11 @@ struct Clients {
     let work: Scenario.Workload
     var oracle: Oracle
     var random: RandomStream
-    var generator: CallGenerator
+    var generator: RequestGenerator
     var sessions: [Session] = []
     var watchers: [Watcher] = []
-    /// The requests in flight. A `CallID` is also the request's `RequestID`.
-    var calls: [CallID: Call] = [:]
+    /// The requests in flight. A `SimulatedRequestID` is also the request's `RequestID`.
+    var requests: [SimulatedRequestID: SimulatedRequest] = [:]
     var watcherOfStream: [WatchStreamID: Int] = [:]
     var history: RegisterHistory
     private var nextID: UInt64
@@ -44,7 +44,7 @@ struct Clients {
     private var loginRandom: RandomStream
 
     /// The root user, with a token that no password change invalidates.
-    static let root = Principal(name: AuthState.root, provenAt: .max)
+    static let root = Principal(name: AuthState.root, authRevision: .max)
 
     init(scenario: Scenario, random: RandomStream) {
         work = scenario.work
@@ -53,7 +53,7 @@ struct Clients {
         let shortest =
             Int(scenario.settings.raft.electionTimeoutMicroseconds * 3 / 2 / 1_000_000) + 1
         nextID = scenario.genesis.firstCall
-        generator = CallGenerator(
+        generator = RequestGenerator(
             work: scenario.work, maxOperations: scenario.settings.maxTxnOperations,
             leaseSeconds: shortest...shortest + 8, random: random.forked(1))
         history = RegisterHistory(isRecording: scenario.work.singleKeysOnly)
@@ -87,12 +87,12 @@ struct Clients {
 
     private mutating func logIn(_ number: Int, instead old: Principal?) -> Principal? {
         guard old == nil || loginRandom.chance(100) else { return old }
-        if loginRandom.chance(20) { return loginRandom.chance(500) ? nil : .impostor }
+        if loginRandom.chance(20) { return loginRandom.chance(500) ? nil : .invalidToken }
         let name = UserChanges.users[number % UserChanges.users.count]
         let users = oracle.model.users
         // A login requires that authentication is enabled and that the user exists.
         guard users.isEnabled, users.users[name] != nil else { return old }
-        return Principal(name: name, provenAt: users.revision)
+        return Principal(name: name, authRevision: users.revision)
     }
 
     mutating func newID() -> UInt64 {
@@ -108,11 +108,13 @@ struct Clients {
 
     /// Abandons the requests and watch streams of a member whose process has ended.
     mutating func memberLost(_ member: Int) {
-        for id in calls.keys.sorted() where calls[id]!.member == member {
-            let call = calls.removeValue(forKey: id)!
-            oracle.abandoned(call)
-            history.abandoned(call)
-            if sessions.indices.contains(call.session) { sessions[call.session].call = nil }
+        for id in requests.keys.sorted() where requests[id]!.member == member {
+            let request = requests.removeValue(forKey: id)!
+            oracle.abandoned(request)
+            history.abandoned(request)
+            if sessions.indices.contains(request.session) {
+                sessions[request.session].requestID = nil
+            }
         }
         for position in watchers.indices where watchers[position].member == member {
             watchers[position].isOpen = false

@@ -27,7 +27,7 @@ struct LeaseOracle {
     }
 
     /// The live leases, in ascending order.
-    var living: [Int64] { leases.keys.filter { leases[$0]!.endedAt == nil }.sorted() }
+    var live: [Int64] { leases.keys.filter { leases[$0]!.endedAt == nil }.sorted() }
 
     /// Returns the most recently granted leases, including ended ones, in ascending order.
     func recent(_ count: Int) -> [Int64] { Array(leases.keys.sorted().suffix(count)) }

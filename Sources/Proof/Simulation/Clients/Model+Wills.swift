@@ -43,22 +43,24 @@ extension Model {
             + (will.transaction.map(needs) ?? [])
     }
 
-    mutating func applyProvisional(_ request: Martletpb_ProvisionalRequest) -> Outcome {
-        guard rulesVersion >= ClusterRules.versionWithMemory else { return .failed(.notCapable) }
+    mutating func applyConfirmedCommit(_ request: Martletpb_ProvisionalRequest) -> Outcome {
+        guard clusterVersion >= ClusterVersionRecord.versionWithChangeHistory else {
+            return .failed(.notCapable)
+        }
         guard leases[request.lease] != nil else { return .failed(.leaseNotFound) }
         // The error names the lowest key that already has an unconfirmed change, under any lease.
         let waiting = wills.wills.flatMap { lease, will in will.changes.map { ($0.made.key, lease) }
         }
         .sorted { $0.0.lexicographicallyPrecedes($1.0) }
         if let (key, lease) = waiting.first(where: { request.txn.mayWrite($0.0) }) {
-            return .failed(.changeIsWaiting(key: key, lease: lease))
+            return .failed(.unconfirmedChangeExists(key: key, lease: lease))
         }
         let waitingHere = wills.wills[request.lease]?.changes.count ?? 0
         guard waitingHere + namedKeys(request.txn) <= wills.limit else {
             return .failed(.tooManyChanges(limit: wills.limit))
         }
         let replaced = replacedBytes(request.txn)
-        guard replaced == 0 || hasRoom(for: replaced) else { return .failed(.noSpace) }
+        guard replaced == 0 || fitsQuota(for: replaced) else { return .failed(.noSpace) }
         let before = revision
         switch transact(request.txn) {
         case .failure(let error): return .failed(error)
@@ -109,23 +111,25 @@ extension Model {
     }
 
     mutating func applyWill(_ request: Martletpb_WillRequest) -> Outcome {
-        guard rulesVersion >= ClusterRules.versionWithMemory else { return .failed(.notCapable) }
+        guard clusterVersion >= ClusterVersionRecord.versionWithChangeHistory else {
+            return .failed(.notCapable)
+        }
         guard leases[request.lease] != nil else { return .failed(.leaseNotFound) }
         guard request.hasTxn else {
             guard wills.wills.removeValue(forKey: request.lease) != nil else {
-                return .failed(.withoutWill)
+                return .failed(.willNotFound)
             }
             return .will
         }
         let bytes = UInt64((try? request.txn.serializedData().count) ?? 0)
-        guard hasRoom(for: bytes) else { return .failed(.noSpace) }
+        guard fitsQuota(for: bytes) else { return .failed(.noSpace) }
         wills.wills[request.lease, default: WillModel.Will()].transaction = request.txn
         wills.wills[request.lease]!.transactionBytes = bytes
         return .will
     }
 
     /// Reverts the unconfirmed changes of an ended lease, then runs its last will.
-    mutating func carryOutWill(of lease: Int64) {
+    mutating func executeWill(of lease: Int64) {
         guard let will = wills.wills.removeValue(forKey: lease) else { return }
         for change in will.changes where isUntouched(change) {
             let key = change.made.key
@@ -167,7 +171,8 @@ extension Envelope {
             let body = Data(body)
             switch kind {
             case .txn: return try Etcdserverpb_TxnRequest(serializedBytes: body)
-            case .provisional: return try Martletpb_ProvisionalRequest(serializedBytes: body).txn
+            case .confirmedCommit:
+                return try Martletpb_ProvisionalRequest(serializedBytes: body).txn
             case .will: return try Martletpb_WillRequest(serializedBytes: body).txn
             default: return nil
             }

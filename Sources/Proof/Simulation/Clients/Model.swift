@@ -32,11 +32,11 @@ struct Model {
         }
     }
     /// The initial state of the map: its revision and at most one key.
-    struct Beginning {
+    struct InitialState {
         var revision: Int64
         var key: [UInt8]?
 
-        static let zero = Beginning(revision: 1, key: nil)
+        static let zero = InitialState(revision: 1, key: nil)
     }
     /// A new version of a key, with the version that it replaced.
     struct Change {
@@ -44,7 +44,7 @@ struct Model {
         var previous: Version?
     }
     typealias Operation = Etcdserverpb_RequestOp
-    typealias Answer = Etcdserverpb_ResponseOp
+    typealias OperationResponse = Etcdserverpb_ResponseOp
 
     /// The quota overhead of a version in addition to its key and value, and the size of a lease.
     static let versionBytes: UInt64 = 96
@@ -55,7 +55,7 @@ struct Model {
     /// The space quota, in bytes.
     private(set) var quota: UInt64
     /// The cluster version.
-    private(set) var rulesVersion = ClusterRules.firstVersion
+    private(set) var clusterVersion = ClusterVersionRecord.firstVersion
     /// The users, roles and permissions.
     private(set) var users = UserModel()
     /// The bytes counted towards the quota: all uncompacted versions, and the leases.
@@ -76,7 +76,7 @@ struct Model {
     private var open: [Change] = []
 
     /// Creates an empty map, or a map with a single key at a later revision.
-    init(beginning: Beginning = .zero, quota: UInt64 = .max) {
+    init(beginning: InitialState = .zero, quota: UInt64 = .max) {
         self.quota = quota
         firstRevision = beginning.revision
         guard let key = beginning.key else { return }
@@ -109,11 +109,12 @@ struct Model {
         changes = []
         (revision, firstRevision) = (next, next)
         // A restored store with users needs a cluster version that supports them.
-        rulesVersion =
-            rulesVersion >= ClusterRules.versionWithMemory
-            ? rulesVersion
-            : users.revision == 1 ? ClusterRules.firstVersion : ClusterRules.versionWithUsers
-        self.quota = rulesVersion == ClusterRules.firstVersion ? quota : recordedQuota
+        clusterVersion =
+            clusterVersion >= ClusterVersionRecord.versionWithChangeHistory
+            ? clusterVersion
+            : users.revision == 1
+                ? ClusterVersionRecord.firstVersion : ClusterVersionRecord.versionWithUsers
+        self.quota = clusterVersion == ClusterVersionRecord.firstVersion ? quota : recordedQuota
         compact(to: next)
     }
 
@@ -274,7 +275,7 @@ struct Model {
         finish()
         leases[lease] = nil
         storedBytes -= Self.leaseBytes
-        carryOutWill(of: lease)
+        executeWill(of: lease)
     }
 
     private mutating func compact(to target: Int64) {
@@ -288,7 +289,7 @@ struct Model {
     }
 
     /// Whether `bytes` more fit within the quota.
-    func hasRoom(for bytes: UInt64) -> Bool { storedBytes + wills.storedBytes + bytes <= quota }
+    func fitsQuota(for bytes: UInt64) -> Bool { storedBytes + wills.storedBytes + bytes <= quota }
 
     /// Returns the bytes that a put adds to the store.
     private func cost(of put: Etcdserverpb_PutRequest) -> UInt64 {
@@ -386,7 +387,7 @@ struct Model {
         var response = Etcdserverpb_TxnResponse()
         response.succeeded = path.removeFirst()
         for operation in response.succeeded ? request.success : request.failure {
-            var answer = Answer()
+            var answer = OperationResponse()
             switch operation.request {
             case .requestPut(let put): answer.responsePut = self.put(put)
             case .requestDeleteRange(let deletion):
@@ -426,7 +427,7 @@ struct Model {
         if let error = fault(request, path: &remaining) { return .failure(error) }
         remaining = path[...]
         let bytes = cost(of: request, path: &remaining)
-        guard bytes == 0 || hasRoom(for: bytes) else { return .failure(.noSpace) }
+        guard bytes == 0 || fitsQuota(for: bytes) else { return .failure(.noSpace) }
         remaining = path[...]
         let response = run(request, path: &remaining)
         finish()
@@ -467,19 +468,19 @@ struct Model {
     private mutating func perform(_ envelope: Envelope, term: UInt64) throws -> Outcome {
         let isOutdated = try hasOutdatedValidation(envelope)
         if isOutdated, envelope.kind == .put || envelope.kind == .txn {
-            return users.refusal(of: try directNeeds(of: envelope) ?? [], by: envelope.caller)
+            return users.denial(of: try directNeeds(of: envelope) ?? [], by: envelope.caller)
                 .map(Outcome.failed) ?? .outdatedValidation
         }
         let body = Data(envelope.body)
         // An invalid transaction is rejected before its key permissions are checked.
         if let request = try envelope.transaction {
-            if let error = users.refusal(of: [], by: envelope.caller) { return .failed(error) }
+            if let error = users.denial(of: [], by: envelope.caller) { return .failed(error) }
             guard request.success.writeEachKeyOnce, request.failure.writeEachKeyOnce else {
                 return .failed(.duplicateKey)
             }
         }
         if let needs = try needs(of: envelope),
-            let error = users.refusal(of: needs, by: envelope.caller)
+            let error = users.denial(of: needs, by: envelope.caller)
         {
             return .failed(error)
         }
@@ -491,7 +492,7 @@ struct Model {
             // first.
             if request.lease != 0, leases[request.lease] == nil { return .failed(.leaseNotFound) }
             if let error = fault(request) { return .failed(error) }
-            guard hasRoom(for: cost(of: request)) else { return .failed(.noSpace) }
+            guard fitsQuota(for: cost(of: request)) else { return .failed(.noSpace) }
             let response = put(request)
             finish()
             return .put(response)
@@ -513,7 +514,7 @@ struct Model {
         case .leaseGrant:
             let request = try Etcdserverpb_LeaseGrantRequest(serializedBytes: body)
             if leases[request.id] != nil { return .failed(.leaseExists) }
-            guard hasRoom(for: Self.leaseBytes) else { return .failed(.noSpace) }
+            guard fitsQuota(for: Self.leaseBytes) else { return .failed(.noSpace) }
             storedBytes += Self.leaseBytes
             leases[request.id] = request.ttl
             return .granted(lease: request.id, seconds: request.ttl)
@@ -533,22 +534,24 @@ struct Model {
             }
             return .expired(ended)
         case .clusterVersion:
-            guard let rules = ClusterRules.decode(envelope.body) else {
+            guard let rules = ClusterVersionRecord.decode(envelope.body) else {
                 throw EnvelopeError.truncated
             }
             quota = rules.quotaBytes
-            rulesVersion = max(rulesVersion, rules.version)
+            clusterVersion = max(clusterVersion, rules.clusterVersion)
             return .nothing
         case .auth:
             guard let entry = AuthEntry.decode(envelope.body) else { throw EnvelopeError.truncated }
-            guard rulesVersion >= ClusterRules.versionWithUsers else { return .failed(.notCapable) }
-            return users.apply(entry.change, clusterVersion: rulesVersion).map(Outcome.failed)
+            guard clusterVersion >= ClusterVersionRecord.versionWithUsers else {
+                return .failed(.notCapable)
+            }
+            return users.apply(entry.change, clusterVersion: clusterVersion).map(Outcome.failed)
                 ?? .users
-        case .provisional:
-            return applyProvisional(try Martletpb_ProvisionalRequest(serializedBytes: body))
+        case .confirmedCommit:
+            return applyConfirmedCommit(try Martletpb_ProvisionalRequest(serializedBytes: body))
         case .will: return applyWill(try Martletpb_WillRequest(serializedBytes: body))
         case .noop, .leaseCheckpoint, .memberAttributes, .configuration, .alarm, .memberReport,
-            .forget, .purge:
+            .historyExpiry, .purge:
             return .nothing
         }
     }

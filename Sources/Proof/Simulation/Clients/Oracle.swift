@@ -26,8 +26,8 @@ public struct Oracle {
     /// The newest auth state that was acknowledged to any client.
     private(set) var acknowledgedUsers = UserHistory().newest
     private(set) var leases: LeaseOracle
-    private var expectations: [CallID: Expectation] = [:]
-    private var failedForCertain: Set<CallID> = []
+    private var expectations: [SimulatedRequestID: Expectation] = [:]
+    private var definitelyFailed: Set<SimulatedRequestID> = []
     private var grantedAt: [Int64: Microseconds] = [:]
     /// The highest revision that any client has seen.
     private(set) var acknowledged: Int64 = 1
@@ -35,11 +35,11 @@ public struct Oracle {
     private(set) var acknowledgedCompaction: Int64 = 0
     /// The highest revision that each session has seen from each process, which bounds its
     /// serializable reads.
-    private var lastSeen: [SessionPlace: Int64] = [:]
+    private var lastSeen: [SessionKey: Int64] = [:]
     /// The number of checked responses, by kind. Tests use it to verify that the checks have run.
     private(set) var counts = Counts()
 
-    private struct SessionPlace: Hashable {
+    private struct SessionKey: Hashable {
         var session: Int
         var member: Int
         var boot: UInt64
@@ -51,7 +51,7 @@ public struct Oracle {
         /// Successful reads.
         public var reads = 0
         /// Successful lease requests.
-        public var leaseCalls = 0
+        public var leaseRequests = 0
         /// Requests that definitely failed.
         public var failures = 0
         /// Requests with an unknown outcome.
@@ -66,7 +66,7 @@ public struct Oracle {
         mutating func add(_ other: Counts) {
             writes += other.writes
             reads += other.reads
-            leaseCalls += other.leaseCalls
+            leaseRequests += other.leaseRequests
             failures += other.failures
             unknown += other.unknown
             entries += other.entries
@@ -137,7 +137,7 @@ public struct Oracle {
         case .deleteRange, .compacted, .failed, .nothing: break
         }
         guard let call = try call(of: envelope, position) else { return }
-        guard !failedForCertain.contains(call) else {
+        guard !definitelyFailed.contains(call) else {
             throw Violation(
                 "Oracle",
                 "request \(call) definitely failed, but committed as entry \(position.label)")
@@ -157,142 +157,150 @@ public struct Oracle {
 
     private func call(
         of envelope: Envelope, _ position: LogPosition
-    ) throws(Violation) -> CallID? {
+    ) throws(Violation) -> SimulatedRequestID? {
         switch envelope.kind {
-        case .put, .deleteRange, .txn, .compact, .leaseRevoke, .provisional, .will:
-            return Call.id(inBody: envelope.body)
+        case .put, .deleteRange, .txn, .compact, .leaseRevoke, .confirmedCommit, .will:
+            return SimulatedRequest.id(inBody: envelope.body)
         case .leaseGrant:
             guard let grant = try? LeaseGrantRequest(decoding: envelope.body) else {
                 throw Violation("Oracle", "the grant in entry \(position.label) cannot be decoded")
             }
-            return CallID(grant.id)
+            return SimulatedRequestID(grant.id)
         case .auth: return AuthEntry.decode(envelope.body)?.tokenSecret.integer(at: 0)
         case .noop, .leaseCheckpoint, .leaseExpiry, .memberAttributes, .configuration, .alarm,
-            .clusterVersion, .memberReport, .forget, .purge:
+            .clusterVersion, .memberReport, .historyExpiry, .purge:
             return nil
         }
     }
 
     /// Records a request that is about to be sent.
-    mutating func invoked(_ call: Call) {
-        if case .grant(let lease, _) = call.request { grantedAt[lease] = call.invokedAt }
+    mutating func invoked(_ request: SimulatedRequest) {
+        if case .grant(let lease, _) = request.operation { grantedAt[lease] = request.invokedAt }
     }
 
     // MARK: - Responses
 
     /// Records that a request has succeeded, failed or been abandoned.
-    mutating func ended(_ call: Call, now: Microseconds) {
-        if case .keepAlive(let lease) = call.request { leases.renewalEnded(lease, now: now) }
+    mutating func ended(_ request: SimulatedRequest, now: Microseconds) {
+        if case .keepAlive(let lease) = request.operation { leases.renewalEnded(lease, now: now) }
     }
 
     /// Checks a successful response.
-    mutating func answered(_ call: Call, _ message: [UInt8]) throws(Violation) {
-        if !call.isWrite { try checkRights(call) }
+    mutating func succeeded(_ request: SimulatedRequest, _ message: [UInt8]) throws(Violation) {
+        if !request.isWrite { try checkPermissions(request) }
         do {
-            switch call.request {
-            case .put, .deleteRange, .txn, .compact, .grant, .revoke, .users, .provisional, .will:
-                if call.isWrite {
-                    try checkWrite(call, message)
-                } else if case .txn(let txn) = call.request {
-                    try checkReadOnly(txn, call, message)
+            switch request.operation {
+            case .put, .deleteRange, .txn, .compact, .grant, .revoke, .users, .confirmedCommit,
+                .will:
+                if request.isWrite {
+                    try checkWrite(request, message)
+                } else if case .txn(let txn) = request.operation {
+                    try checkReadOnly(txn, request, message)
                 }
-            case .range(let range): try checkRange(range, call, message)
+            case .range(let range): try checkRange(range, request, message)
             case .keepAlive(let lease):
-                counts.leaseCalls += 1
+                counts.leaseRequests += 1
                 let response = try Etcdserverpb_LeaseKeepAliveResponse(serializedBytes: message)
-                try checkFloor(response.header, call)
-                try leases.renewed(lease, seconds: response.ttl, invokedAt: call.invokedAt)
+                try checkFloor(response.header, request)
+                try leases.renewed(lease, seconds: response.ttl, invokedAt: request.invokedAt)
             case .timeToLive(let lease):
-                counts.leaseCalls += 1
+                counts.leaseRequests += 1
                 let response = try Etcdserverpb_LeaseTimeToLiveResponse(serializedBytes: message)
-                try checkFloor(response.header, call)
+                try checkFloor(response.header, request)
                 try leases.reported(
                     lease, secondsLeft: response.ttl, granted: response.grantedTtl,
-                    invokedAt: call.invokedAt)
+                    invokedAt: request.invokedAt)
                 try checkKeys(response, lease)
             case .leases:
-                counts.leaseCalls += 1
+                counts.leaseRequests += 1
                 let response = try Etcdserverpb_LeaseLeasesResponse(serializedBytes: message)
-                try checkFloor(response.header, call)
-                try leases.listed(response.leases.map(\.id), invokedAt: call.invokedAt)
+                try checkFloor(response.header, request)
+                try leases.listed(response.leases.map(\.id), invokedAt: request.invokedAt)
             case .members:
                 counts.reads += 1
                 let response = try Etcdserverpb_MemberListResponse(serializedBytes: message)
-                try checkFloor(response.header, call)
+                try checkFloor(response.header, request)
                 try checkMembers(response.members)
-            case .hash: try checkHash(message, call)
+            case .hash: try checkHash(message, request)
             }
         } catch let violation as Violation {
             throw violation
         } catch {
-            throw Violation("Oracle", "the response to \(call.summary) cannot be decoded: \(error)")
+            throw Violation(
+                "Oracle", "the response to \(request.summary) cannot be decoded: \(error)")
         }
     }
 
     /// Checks a failed request.
-    mutating func failed(_ call: Call, _ failure: RequestFailure) throws(Violation) {
-        switch Self.meaning(of: failure, for: call) {
+    mutating func failed(_ request: SimulatedRequest, _ failure: RequestFailure) throws(Violation) {
+        switch Self.meaning(of: failure, for: request) {
         case .unknown: counts.unknown += 1
         case .nothingHappened:
             counts.failures += 1
-            guard call.isWrite else { return }
+            guard request.isWrite else { return }
             // NOSPACE means either a full disk, before the proposal, or an exceeded quota, during
             // apply.
-            if failure.error == .noSpace, case .failed(.noSpace)? = expectations[call.id]?.outcome {
+            if failure.error == .noSpace,
+                case .failed(.noSpace)? = expectations[request.id]?.outcome
+            {
                 return
             }
-            if let expectation = expectations[call.id] {
+            if let expectation = expectations[request.id] {
                 throw Violation(
                     "Oracle",
                     """
-                    \(call.summary) failed (\(failure.error)), but committed as entry \
+                    \(request.summary) failed (\(failure.error)), but committed as entry \
                     \(expectation.index)
                     """
                 )
             }
-            failedForCertain.insert(call.id)
-        case .refused(let error):
+            definitelyFailed.insert(request.id)
+        case .rejected(let error):
             counts.failures += 1
-            try checkRefusal(call, error)
+            try checkRejection(request, error)
         }
     }
 
     /// Counts a request that will never get a response.
-    mutating func abandoned(_ call: Call) { counts.unknown += 1 }
+    mutating func abandoned(_ request: SimulatedRequest) { counts.unknown += 1 }
 
     private enum Meaning {
         case unknown
         case nothingHappened
         /// The store rejected the request.
-        case refused(EtcdError)
+        case rejected(EtcdError)
     }
 
-    private static func meaning(of failure: RequestFailure, for call: Call) -> Meaning {
+    private static func meaning(of failure: RequestFailure, for request: SimulatedRequest)
+        -> Meaning
+    {
         switch failure.error {
         case .timeout, .timeoutDueToLeaderFailure, .timeoutDueToConnectionLost,
             .deadlineExceeded:
-            call.isWrite ? .unknown : .nothingHappened
+            request.isWrite ? .unknown : .nothingHappened
         case .noLeader, .tooManyRequests, .noSpace, .notLeader, .unhealthyCluster, .leaderChanged,
             .corrupt:
             .nothingHappened
-        default: .refused(failure.error)
+        default: .rejected(failure.error)
         }
     }
 
-    private mutating func checkRefusal(_ call: Call, _ error: EtcdError) throws(Violation) {
-        if error.isAboutRights { counts.denials += 1 }
-        if call.isWrite {
-            guard let expectation = expectations[call.id] else {
+    private mutating func checkRejection(_ request: SimulatedRequest, _ error: EtcdError)
+        throws(Violation)
+    {
+        if error.isAuthError { counts.denials += 1 }
+        if request.isWrite {
+            guard let expectation = expectations[request.id] else {
                 // A write without an entry was rejected before its proposal, which only a few
                 // reasons justify.
                 guard
-                    call.isRefused(with: error, maxOperations: maxOperations)
-                        || isStranger(call, error) || isDeniedAttachment(call, error)
-                        || isDeniedToReader(call, error)
+                    request.isRejected(with: error, maxOperations: maxOperations)
+                        || isUnauthenticated(request, error) || isDeniedAttachment(request, error)
+                        || isDeniedToReader(request, error)
                         || error == SimulatedValidator.rejection
                 else {
                     throw Violation(
-                        "Oracle", "\(call.summary) was rejected with \(error) without an entry")
+                        "Oracle", "\(request.summary) was rejected with \(error) without an entry")
                 }
                 return
             }
@@ -300,34 +308,34 @@ public struct Oracle {
             throw Violation(
                 "Oracle",
                 """
-                \(call.summary) was rejected with \(error), but the model expects \
+                \(request.summary) was rejected with \(error), but the model expects \
                 \(expectation.outcome)
                 """
             )
         }
-        if error.isAboutRights { return try checkDenial(call, error) }
+        if error.isAuthError { return try checkDenial(request, error) }
         // A read may be rejected only if it is invalid, or if its revision is compacted or in the
         // future.
-        let wanted = call.wantedRevisions
+        let wanted = request.wantedRevisions
         let isRight =
             switch error {
             case .compacted: wanted.contains { $0 < model.compacted }
             case .tooManyOperations, .duplicateKey, .emptyKey:
-                call.isRefused(with: error, maxOperations: maxOperations)
-            case .futureRevision: wanted.contains { $0 > call.floor || call.isSerializable }
+                request.isRejected(with: error, maxOperations: maxOperations)
+            case .futureRevision: wanted.contains { $0 > request.floor || request.isSerializable }
             default: false
             }
         guard isRight else {
-            throw Violation("Oracle", "\(call.summary) was wrongly rejected with \(error)")
+            throw Violation("Oracle", "\(request.summary) was wrongly rejected with \(error)")
         }
     }
 
     // MARK: - Writes
 
-    private mutating func checkWrite(_ call: Call, _ message: [UInt8]) throws {
+    private mutating func checkWrite(_ request: SimulatedRequest, _ message: [UInt8]) throws {
         counts.writes += 1
-        guard let expectation = expectations[call.id] else {
-            throw Violation("Oracle", "\(call.summary) was acknowledged but is not committed")
+        guard let expectation = expectations[request.id] else {
+            throw Violation("Oracle", "\(request.summary) was acknowledged but is not committed")
         }
         let header: Etcdserverpb_ResponseHeader
         let matches: Bool
@@ -366,18 +374,19 @@ public struct Oracle {
             acknowledgedUsers = max(acknowledgedUsers, expectation.users)
         case .failed, .outdatedValidation, .expired, .nothing:
             throw Violation(
-                "Oracle", "\(call.summary) succeeded, but the model expects \(expectation.outcome)")
+                "Oracle",
+                "\(request.summary) succeeded, but the model expects \(expectation.outcome)")
         }
         guard matches, header.revision == expectation.revision else {
             throw Violation(
                 "Oracle",
                 """
-                \(call.summary) returned revision \(header.revision), but the model expects \
+                \(request.summary) returned revision \(header.revision), but the model expects \
                 \(expectation.outcome) at \(expectation.revision)
                 """)
         }
         acknowledged = max(acknowledged, header.revision)
-        if case .compact(let revision) = call.request {
+        if case .compact(let revision) = request.operation {
             acknowledgedCompaction = max(acknowledgedCompaction, revision)
         }
     }
@@ -387,19 +396,19 @@ public struct Oracle {
     /// Checks that a response is not older than the revisions seen before the request was sent. A
     /// serializable read is compared only with its own session's responses from that process.
     private mutating func checkFloor(
-        _ header: Etcdserverpb_ResponseHeader, _ call: Call
+        _ header: Etcdserverpb_ResponseHeader, _ request: SimulatedRequest
     ) throws(Violation) {
         guard header.revision <= model.revision else {
             throw Violation(
-                "Oracle", "\(call.summary) returned the uncommitted revision \(header.revision)")
+                "Oracle", "\(request.summary) returned the uncommitted revision \(header.revision)")
         }
-        let place = SessionPlace(session: call.session, member: call.member, boot: call.boot)
-        let floor = call.isSerializable ? lastSeen[place] ?? 1 : call.floor
+        let place = SessionKey(session: request.session, member: request.member, boot: request.boot)
+        let floor = request.isSerializable ? lastSeen[place] ?? 1 : request.floor
         guard header.revision >= floor else {
             throw Violation(
                 "Oracle",
                 """
-                stale read: \(call.summary) returned revision \(header.revision), but \
+                stale read: \(request.summary) returned revision \(header.revision), but \
                 \(floor) had been seen before it was sent
                 """)
         }
@@ -408,16 +417,16 @@ public struct Oracle {
     }
 
     private mutating func checkRange(
-        _ range: Etcdserverpb_RangeRequest, _ call: Call, _ message: [UInt8]
+        _ range: Etcdserverpb_RangeRequest, _ request: SimulatedRequest, _ message: [UInt8]
     ) throws {
         counts.reads += 1
         var response = try Etcdserverpb_RangeResponse(serializedBytes: message)
         let header = response.header
-        try checkFloor(header, call)
+        try checkFloor(header, request)
         response.clearHeader()
         let revision = range.revision > 0 ? range.revision : header.revision
-        guard range.serializable || revision >= call.compactionFloor else {
-            throw Violation("Oracle", "\(call.summary) returned a compacted revision")
+        guard range.serializable || revision >= request.compactionFloor else {
+            throw Violation("Oracle", "\(request.summary) returned a compacted revision")
         }
         guard range.revision <= header.revision,
             response == model.range(range, at: revision)
@@ -425,7 +434,7 @@ public struct Oracle {
             throw Violation(
                 "Oracle",
                 """
-                \(call.summary) returned revision \(header.revision) with \
+                \(request.summary) returned revision \(header.revision) with \
                 \(response.kvs.map { "\($0.key.count):\($0.modRevision)" }), but the model expects \
                 \(model.range(range, at: revision).kvs.map { "\($0.key.count):\($0.modRevision)" })
                 """)
@@ -433,17 +442,17 @@ public struct Oracle {
     }
 
     private mutating func checkReadOnly(
-        _ txn: Etcdserverpb_TxnRequest, _ call: Call, _ message: [UInt8]
+        _ txn: Etcdserverpb_TxnRequest, _ request: SimulatedRequest, _ message: [UInt8]
     ) throws {
         counts.reads += 1
         let response = try Etcdserverpb_TxnResponse(serializedBytes: message)
-        try checkFloor(response.header, call)
+        try checkFloor(response.header, request)
         guard case .success(let expected) = model.read(txn, at: response.header.revision),
             response.withoutHeaders == expected
         else {
             throw Violation(
                 "Oracle",
-                "\(call.summary) differs from the model at revision \(response.header.revision)")
+                "\(request.summary) differs from the model at revision \(response.header.revision)")
         }
     }
 
@@ -457,7 +466,7 @@ public struct Oracle {
     }
 
     /// Checks that all members return the same hash for the same revision and compaction.
-    private mutating func checkHash(_ message: [UInt8], _ call: Call) throws {
+    private mutating func checkHash(_ message: [UInt8], _ request: SimulatedRequest) throws {
         counts.reads += 1
         let response = try Etcdserverpb_HashKVResponse(serializedBytes: message)
         let revision = response.hashRevision > 0 ? response.hashRevision : response.header.revision
@@ -481,36 +490,36 @@ public struct Oracle {
     }
 }
 
-extension Call {
+extension SimulatedRequest {
     /// Whether the response may be stale.
     var isSerializable: Bool {
-        switch request {
+        switch operation {
         case .range(let range): range.serializable
         case .txn(let txn): txn.isSerializable
         // Each member hashes its local state.
         case .hash: true
         case .put, .deleteRange, .compact, .grant, .keepAlive, .revoke, .timeToLive, .leases,
-            .members, .users, .provisional, .will:
+            .members, .users, .confirmedCommit, .will:
             false
         }
     }
 
     /// Whether the request is invalid with this error, regardless of the store's contents.
-    fileprivate func isRefused(with error: EtcdError, maxOperations: Int) -> Bool {
-        switch request {
-        case .put(let put): put.isRefused(with: error)
+    fileprivate func isRejected(with error: EtcdError, maxOperations: Int) -> Bool {
+        switch operation {
+        case .put(let put): put.isRejected(with: error)
         case .deleteRange(let deletion): error == .emptyKey && deletion.key.isEmpty
         case .range(let range): error == .emptyKey && range.key.isEmpty
         case .grant(_, let seconds): error == .leaseTTLTooLarge && seconds > 9_000_000_000
         case .txn(let txn):
             error == .tooManyOperations && !txn.fits(within: maxOperations)
-                || txn.isRefused(with: error)
+                || txn.isRejected(with: error)
         // Rejected until the cluster version supports authentication.
         case .users: error == .notCapable
         // Rejected until the cluster version supports last wills.
-        case .provisional(_, let txn), .will(_, let txn?):
+        case .confirmedCommit(_, let txn), .will(_, let txn?):
             error == .notCapable || error == .tooManyOperations && !txn.fits(within: maxOperations)
-                || txn.isRefused(with: error)
+                || txn.isRejected(with: error)
         case .will(_, nil): error == .notCapable
         case .compact, .keepAlive, .revoke, .timeToLive, .leases, .members, .hash: false
         }
@@ -518,12 +527,12 @@ extension Call {
 
     /// The explicit revisions that the request reads.
     var wantedRevisions: [Int64] {
-        switch request {
+        switch operation {
         case .range(let range): [range.revision]
         case .txn(let txn): txn.wantedRevisions
         case .hash(let revision): [revision]
         case .put, .deleteRange, .compact, .grant, .keepAlive, .revoke, .timeToLive, .leases,
-            .members, .users, .provisional, .will:
+            .members, .users, .confirmedCommit, .will:
             []
         }
     }
@@ -531,12 +540,12 @@ extension Call {
 
 extension Etcdserverpb_TxnRequest {
     /// Whether any comparison or operation is invalid with this error, in either branch.
-    fileprivate func isRefused(with error: EtcdError) -> Bool {
+    fileprivate func isRejected(with error: EtcdError) -> Bool {
         if error == .emptyKey, compare.contains(where: \.key.isEmpty) { return true }
         return (success + failure).contains { operation in
             switch operation.request {
-            case .requestPut(let put): put.isRefused(with: error)
-            case .requestTxn(let nested): nested.isRefused(with: error)
+            case .requestPut(let put): put.isRejected(with: error)
+            case .requestTxn(let nested): nested.isRejected(with: error)
             case .requestRange(let range): error == .emptyKey && range.key.isEmpty
             case .requestDeleteRange(let deletion): error == .emptyKey && deletion.key.isEmpty
             case nil: false
@@ -593,7 +602,7 @@ extension Etcdserverpb_TxnResponse {
 }
 
 extension Etcdserverpb_PutRequest {
-    fileprivate func isRefused(with error: EtcdError) -> Bool {
+    fileprivate func isRejected(with error: EtcdError) -> Bool {
         switch error {
         case .emptyKey: key.isEmpty
         case .valueProvided: ignoreValue && !value.isEmpty

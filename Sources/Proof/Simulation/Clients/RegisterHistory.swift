@@ -25,64 +25,65 @@ struct RegisterHistory {
     }
 
     private let isRecording: Bool
-    private var open: [CallID: Operation] = [:]
+    private var open: [SimulatedRequestID: Operation] = [:]
     private(set) var operations: [[UInt8]: [Operation]] = [:]
 
     init(isRecording: Bool) { self.isRecording = isRecording }
 
-    mutating func invoked(_ call: Call) {
-        guard isRecording, let action = call.registerAction else { return }
-        open[call.id] = Operation(action: action, invoked: call.invokedAt, returned: .max)
+    mutating func invoked(_ request: SimulatedRequest) {
+        guard isRecording, let action = request.registerAction else { return }
+        open[request.id] = Operation(action: action, invoked: request.invokedAt, returned: .max)
     }
 
-    mutating func answered(_ call: Call, _ message: [UInt8], now: Microseconds) {
-        guard var operation = open.removeValue(forKey: call.id), let key = call.registerKey else {
+    mutating func succeeded(_ request: SimulatedRequest, _ message: [UInt8], now: Microseconds) {
+        guard var operation = open.removeValue(forKey: request.id), let key = request.registerKey
+        else {
             return
         }
         operation.returned = now
-        if case .range = call.request {
+        if case .range = request.operation {
             let response = try? Etcdserverpb_RangeResponse(serializedBytes: message)
             operation.action = .read(response?.kvs.first.map { Array($0.value) })
         }
         operations[key, default: []].append(operation)
     }
 
-    mutating func failed(_ call: Call, _ failure: RequestFailure) {
+    mutating func failed(_ request: SimulatedRequest, _ failure: RequestFailure) {
         switch failure.error {
-        case .noLeader, .tooManyRequests, .noSpace, .corrupt: open[call.id] = nil
-        default: abandoned(call)
+        case .noLeader, .tooManyRequests, .noSpace, .corrupt: open[request.id] = nil
+        default: abandoned(request)
         }
     }
 
     /// Records a request without a response. A write may take effect at any later time, and a read
     /// is dropped.
-    mutating func abandoned(_ call: Call) {
-        guard let operation = open.removeValue(forKey: call.id), let key = call.registerKey,
+    mutating func abandoned(_ request: SimulatedRequest) {
+        guard let operation = open.removeValue(forKey: request.id), let key = request.registerKey,
             case .write = operation.action
         else { return }
         operations[key, default: []].append(operation)
     }
 }
 
-extension Call {
+extension SimulatedRequest {
     fileprivate var registerKey: [UInt8]? {
-        switch request {
+        switch operation {
         case .put(let put): Array(put.key)
         case .deleteRange(let deletion): Array(deletion.key)
         case .range(let range): Array(range.key)
         case .txn, .compact, .grant, .keepAlive, .revoke, .timeToLive, .leases, .members, .hash,
-            .users, .provisional, .will:
+            .users, .confirmedCommit, .will:
             nil
         }
     }
 
     fileprivate var registerAction: RegisterHistory.Action? {
-        switch request {
+        switch operation {
         case .put(let put): .write(Array(put.value))
         case .deleteRange: .write(nil)
         case .range(let range): range.serializable ? nil : .read(nil)
         case .txn, .compact, .grant, .keepAlive, .revoke, .timeToLive, .leases, .members, .hash,
-            .users, .provisional, .will:
+            .users, .confirmedCommit, .will:
             nil
         }
     }

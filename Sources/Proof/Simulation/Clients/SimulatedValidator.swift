@@ -9,13 +9,13 @@ final class SimulatedValidator: Sendable {
     static let rejection = EtcdError(
         code: .invalidArgument, message: "the value violates its validation rule")
 
-    private let stored = Mutex<StoredRules?>(nil)
+    private let stored = Mutex<StoredValidationRules?>(nil)
 
     static func rejects(_ value: some Sequence<UInt8>, rule: [UInt8]) -> Bool {
         value.reduce(0, &+) % 4 == rule.reduce(0, &+) % 4
     }
 
-    func load(_ rules: StoredRules) { stored.withLock { $0 = rules } }
+    func load(_ rules: StoredValidationRules) { stored.withLock { $0 = rules } }
 
     var checks: ValueChecks {
         ValueChecks {

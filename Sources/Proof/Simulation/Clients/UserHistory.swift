@@ -30,20 +30,20 @@ struct UserHistory {
 
     /// Whether any state from index `first` on permits the request.
     func allowed(_ needs: [UserModel.Need], to caller: Principal?, since first: Int) -> Bool {
-        states[first...].contains { $0.users.refusal(of: needs, by: caller) == nil }
+        states[first...].contains { $0.users.denial(of: needs, by: caller) == nil }
     }
 
     /// Whether any state from index `first` on denies the request with this error.
-    func refused(
+    func denied(
         _ needs: [UserModel.Need], to caller: Principal?, with error: EtcdError, since first: Int
     ) -> Bool {
-        states[first...].contains { $0.users.refusal(of: needs, by: caller) == error }
+        states[first...].contains { $0.users.denial(of: needs, by: caller) == error }
     }
 }
 
 extension EtcdError {
     /// Whether this is an authentication or permission error.
-    var isAboutRights: Bool {
+    var isAuthError: Bool {
         [.permissionDenied, .invalidAuthToken, .userNameEmpty].contains(self)
     }
 }

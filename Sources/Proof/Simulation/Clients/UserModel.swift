@@ -15,7 +15,7 @@ struct UserModel {
     }
     struct User {
         /// Tokens issued before this auth revision are invalid.
-        var loginsCountFrom: UInt64
+        var minAuthRevision: UInt64
         var roles: Set<[UInt8]> = []
     }
 
@@ -39,18 +39,18 @@ struct UserModel {
         case .disable:
             guard isEnabled else { return nil }
             isEnabled = false
-            if clusterVersion >= ClusterRules.versionWithTokenRevocation {
-                for name in users.keys { users[name]!.loginsCountFrom = revision + 1 }
+            if clusterVersion >= ClusterVersionRecord.versionWithTokenRevocation {
+                for name in users.keys { users[name]!.minAuthRevision = revision + 1 }
             }
         case .addUser(let name, _):
             guard users[name] == nil else { return .userExists }
-            users[name] = User(loginsCountFrom: revision + 1)
+            users[name] = User(minAuthRevision: revision + 1)
         case .deleteUser(let name):
             if isEnabled, name == root { return .invalidAuthManagement }
             guard users.removeValue(forKey: name) != nil else { return .userNotFound }
         case .changePassword(let name, _):
             guard users[name] != nil else { return .userNotFound }
-            users[name]!.loginsCountFrom = revision + 1
+            users[name]!.minAuthRevision = revision + 1
         case .grantRole(let role, let name):
             guard let user = users[name] else { return .userNotFound }
             guard role == root || roles[role] != nil else { return .roleNotFound }
@@ -86,10 +86,10 @@ struct UserModel {
     // MARK: - Permissions
 
     /// Returns the error that denies a request, or nil if the request is permitted.
-    func refusal(of needs: [Need], by caller: Principal?) -> EtcdError? {
+    func denial(of needs: [Need], by caller: Principal?) -> EtcdError? {
         guard isEnabled else { return nil }
         guard let caller else { return .userNameEmpty }
-        guard let user = users[caller.name], caller.provenAt >= user.loginsCountFrom else {
+        guard let user = users[caller.name], caller.authRevision >= user.minAuthRevision else {
             return .invalidAuthToken
         }
         if user.roles.contains(AuthState.root) { return nil }

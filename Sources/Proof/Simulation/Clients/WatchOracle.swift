@@ -16,7 +16,7 @@ import SwiftProtobuf
 /// | Bookmarkable | A progress notification follows its events, and never moves the client back. |
 struct WatchOracle {
     /// The options of a watch request.
-    struct Wish {
+    struct Options {
         var key: [UInt8]
         var end: [UInt8]
         var wantsPrevious = false
@@ -32,7 +32,7 @@ struct WatchOracle {
             !end.isEmpty && end != [0] && !key.lexicographicallyPrecedes(end)
         }
     }
-    let wish: Wish
+    let options: Options
     /// The first revision whose events are still to come; nil until the watch is created.
     private(set) var next: Int64?
     private(set) var isCancelled = false
@@ -47,12 +47,12 @@ struct WatchOracle {
     var principal: Principal?
     var usersFloor = 0
     /// Whether the client has requested cancellation.
-    var wasGivenUp = false
+    var isCancelRequested = false
     /// The events of the fragments received so far, until the last fragment arrives.
     private var fragments: [Mvccpb_Event] = []
 
-    init(_ wish: Wish, start: Int64) {
-        self.wish = wish
+    init(_ options: Options, start: Int64) {
+        self.options = options
         self.start = start
         resumeRevision = start
         if start > 0 { next = start }
@@ -60,7 +60,7 @@ struct WatchOracle {
 
     /// The same watch on a new connection.
     var resumed: WatchOracle {
-        var watch: WatchOracle = WatchOracle(wish, start: resumeRevision)
+        var watch: WatchOracle = WatchOracle(options, start: resumeRevision)
         watch.newestReceived = newestReceived
         return watch
     }
@@ -73,8 +73,8 @@ struct WatchOracle {
         guard range.lowerBound <= last else { return [] }
         for revision in range.lowerBound...last {
             found += model.changes(at: revision).filter {
-                Model.contains($0.version.key, from: wish.key, to: wish.end)
-                    && !wish.filters.contains($0.version.isDeletion ? .noDelete : .noPut)
+                Model.contains($0.version.key, from: options.key, to: options.end)
+                    && !options.filters.contains($0.version.isDeletion ? .noDelete : .noPut)
             }
         }
         return found
@@ -82,16 +82,16 @@ struct WatchOracle {
 
     /// The permissions that the watch needs.
     private var needs: [UserModel.Need] {
-        [.keys(.read, wish.key.isEmpty ? [0] : wish.key, wish.end)]
+        [.keys(.read, options.key.isEmpty ? [0] : options.key, options.end)]
     }
 
     /// Whether the watch may be rejected or cancelled with this reason.
     func mayBeDenied(_ reason: String, since first: Int, _ users: UserHistory) -> Bool {
         guard let error = EtcdError(watchReason: reason) else { return false }
-        return users.refused(needs, to: principal, with: error, since: first)
+        return users.denied(needs, to: principal, with: error, since: first)
     }
 
-    private func checkRights(since first: Int, _ users: UserHistory) throws(Violation) {
+    private func checkPermissions(since first: Int, _ users: UserHistory) throws(Violation) {
         guard users.allowed(needs, to: principal, since: first) else {
             throw Violation("WatchOracle", "a user watches keys without permission")
         }
@@ -111,7 +111,7 @@ struct WatchOracle {
                 isCancelled = true
                 return
             }
-            return try checkRights(since: 0, users)
+            return try checkPermissions(since: 0, users)
         }
         if response.canceled {
             isCancelled = true
@@ -127,7 +127,7 @@ struct WatchOracle {
         }
         fragments += response.events
         guard !response.fragment else {
-            guard wish.takesFragments else {
+            guard options.takesFragments else {
                 throw Violation(
                     "WatchOracle", "a fragment arrived for a watch that does not allow fragments")
             }
@@ -157,7 +157,7 @@ struct WatchOracle {
         }
         try compare(events, with: expected(first...last, model), model: model)
         // A user may have lost the permission and regained it since.
-        try checkRights(since: users.number(at: last), users)
+        try checkPermissions(since: users.number(at: last), users)
         (next, resumeRevision, newestReceived) = (last + 1, last + 1, last)
     }
 
@@ -193,7 +193,7 @@ struct WatchOracle {
         _ response: Etcdserverpb_WatchResponse, _ model: Model, _ users: UserHistory
     ) throws(Violation) {
         guard response.compactRevision > 0 else {
-            guard wasGivenUp || mayBeDenied(response.cancelReason, since: 0, users) else {
+            guard isCancelRequested || mayBeDenied(response.cancelReason, since: 0, users) else {
                 throw Violation("WatchOracle", "a watch was cancelled without a reason")
             }
             return
@@ -232,11 +232,11 @@ struct WatchOracle {
             // The previous value may be missing if it was compacted.
             let isCompacted = change.version.mod - 1 <= model.compacted
             if event.hasPrevKv {
-                guard wish.wantsPrevious, event.prevKv == change.previous?.message else {
+                guard options.wantsPrevious, event.prevKv == change.previous?.message else {
                     throw Violation(
                         "WatchOracle", "a wrong previous value in \(Self.label(event))")
                 }
-            } else if wish.wantsPrevious, change.previous != nil, !isCompacted {
+            } else if options.wantsPrevious, change.previous != nil, !isCompacted {
                 throw Violation("WatchOracle", "no previous value in \(Self.label(event))")
             }
         }
@@ -251,7 +251,7 @@ struct WatchOracle {
     /// Checks at the end of a run that the watch has received every event.
     func checkComplete(_ model: Model, _ users: UserHistory = UserHistory()) throws(Violation) {
         guard !isCancelled else { return }
-        try checkRights(since: users.newest, users)
+        try checkPermissions(since: users.newest, users)
         guard let first = next, first <= model.revision else { return }
         let missing = expected(first...model.revision, model)
         guard missing.isEmpty else {

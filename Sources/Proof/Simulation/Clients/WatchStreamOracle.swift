@@ -9,7 +9,7 @@ struct WatchStreamOracle {
     private(set) var watches: [Int64: WatchOracle] = [:]
 
     /// The active and the requested watches.
-    var living: [WatchOracle] {
+    var active: [WatchOracle] {
         watches.keys.sorted().map { watches[$0]! }.filter { !$0.isCancelled } + requested
     }
 
@@ -17,10 +17,10 @@ struct WatchStreamOracle {
     private func isTaken(_ id: Int64) -> Bool { !(watches[id]?.isCancelled ?? true) }
 
     /// Records a create request.
-    mutating func asked(for watch: WatchOracle) { requested.append(watch) }
+    mutating func didRequest(_ watch: WatchOracle) { requested.append(watch) }
 
     /// Records a cancel request.
-    mutating func gaveUp(_ id: Int64) { watches[id]?.wasGivenUp = true }
+    mutating func didRequestCancel(_ id: Int64) { watches[id]?.isCancelRequested = true }
 
     mutating func received(
         _ response: Etcdserverpb_WatchResponse, model: Model, users: UserHistory = UserHistory()
@@ -34,17 +34,19 @@ struct WatchStreamOracle {
                 let isDenied =
                     watch.mayBeDenied(response.cancelReason, since: watch.usersFloor, users)
                     || response.cancelReason == EtcdError.noLeader.watchReason
-                guard response.canceled, isDenied || watch.wish.isEmpty || isTaken(watch.wish.id)
+                guard response.canceled,
+                    isDenied || watch.options.isEmpty || isTaken(watch.options.id)
                 else {
                     throw Violation("WatchOracle", "a watch was rejected without a reason")
                 }
                 return
             }
-            guard watch.wish.id == 0 || watch.wish.id == response.watchID, !watch.wish.isEmpty
+            guard watch.options.id == 0 || watch.options.id == response.watchID,
+                !watch.options.isEmpty
             else {
                 throw Violation(
                     "WatchOracle",
-                    "watch \(response.watchID) should have ID \(watch.wish.id) or be rejected")
+                    "watch \(response.watchID) should have ID \(watch.options.id) or be rejected")
             }
             try watch.received(response, model: model, users: users)
             guard !isTaken(response.watchID) else {
@@ -68,6 +70,6 @@ struct WatchStreamOracle {
 
     /// Checks at the end of a run that every watch has received every event.
     func checkComplete(_ model: Model, _ users: UserHistory = UserHistory()) throws(Violation) {
-        for watch in living { try watch.checkComplete(model, users) }
+        for watch in active { try watch.checkComplete(model, users) }
     }
 }

@@ -35,7 +35,7 @@ public struct CrashPoints: Sendable {
     /// Enumerates all points by running each script once without a power failure.
     public init() {
         points = Self.scripts.flatMap { script in
-            let calls = World(seed: Self.seed, scenario: script.scenario).run()
+            let calls = SimulationRun(seed: Self.seed, scenario: script.scenario).run()
                 .diskCalls[script.member]
             return (1...max(1, calls)).flatMap { call in
                 Self.tears.map { Point(script: script, call: call, tear: $0) }
@@ -82,7 +82,7 @@ public struct CrashPoints: Sendable {
         scenario.powerFailure = .init(
             member: point.script.member, call: point.call, failedCall: point.failedCall,
             tear: point.tear)
-        var result = World(seed: Self.seed, scenario: scenario).run(listener: listener)
+        var result = SimulationRun(seed: Self.seed, scenario: scenario).run(listener: listener)
         result.seed = UInt64(number)
         return result
     }
@@ -117,7 +117,7 @@ public struct CrashPoints: Sendable {
         scenario.settings.requestTimeoutMicroseconds = 3_000_000
         scenario.settings.maxTxnOperations = 16
         scenario.work.sessions = 4
-        scenario.work.callsPerSecond = 30
+        scenario.work.requestsPerSecond = 30
         scenario.work.watches = 1
         return scenario
     }
@@ -134,7 +134,7 @@ public struct CrashPoints: Sendable {
     private static var filling: Scenario {
         var scenario = calm(members: 1)
         scenario.disk.fillsEveryMicroseconds = 200_000
-        scenario.settings.roomLookMicroseconds = 100_000
+        scenario.settings.diskSpaceRetryMicroseconds = 100_000
         return scenario
     }
 

@@ -32,7 +32,7 @@ public enum Simplification: String, CaseIterable, Sendable {
     /// Snapshots are transferred and deleted at the default speed.
     case slowSnapshots
     /// No response to a leader is held back.
-    case heldAnswers
+    case heldResponses
     /// Terms, indexes and revisions start at their usual initial values.
     case largeNumbers
     /// There is no quota.
@@ -67,7 +67,7 @@ public enum Simplification: String, CaseIterable, Sendable {
         case .disorder: scenario.network.keepsOrder = true
         case .cuts:
             scenario.network.faultEveryMicroseconds = 0
-            scenario.network.lostAnswersEveryMicroseconds = 0
+            scenario.network.lostResponsesEveryMicroseconds = 0
             scenario.network.forksEveryMicroseconds = 0
         case .crashes: scenario.machine.crashEveryMicroseconds = 0
         case .pauses: scenario.machine.pauseEveryMicroseconds = 0
@@ -75,13 +75,14 @@ public enum Simplification: String, CaseIterable, Sendable {
         case .transfers: scenario.machine.transferEveryMicroseconds = 0
         case .drift: scenario.machine.driftPerMillion = 0
         case .jumps: scenario.machine.jumps = false
-        case .ambushes: scenario.ambushes = []
-        case .fickleKinds: scenario.network.ficklePermille = 0
+        case .ambushes: scenario.targetedFaults = []
+        case .fickleKinds: scenario.network.unreliablePermille = 0
         case .slowDisk: scenario.disk.slowMember = nil
         case .slowSnapshots:
-            scenario.network.snapshotMicroseconds = Scenario.NetworkWeather().snapshotMicroseconds
+            scenario.network.snapshotMicroseconds =
+                Scenario.NetworkFaultProfile().snapshotMicroseconds
             scenario.disk.removalFactor = 1
-        case .heldAnswers: scenario.network.heldPermille = 0
+        case .heldResponses: scenario.network.heldPermille = 0
         case .largeNumbers: scenario.genesis = Genesis()
         case .quota: scenario.settings.store = StoreLimits()
         case .disaster: scenario.endsInDisaster = false
@@ -89,13 +90,13 @@ public enum Simplification: String, CaseIterable, Sendable {
         case .diskFailures: scenario.disk.failuresPerMillion = 0
         case .fullDisks: scenario.disk.fillsEveryMicroseconds = 0
         case .stalls: scenario.disk.stallPermille = 0
-        case .rot: scenario.disk.rots = false
+        case .rot: scenario.disk.corruptsSectors = false
         case .snapshots:
             scenario.settings.snapshotEntries = .max
             scenario.settings.snapshotLogBytes = .max / 2
         case .watches: scenario.work.watches = 0
         case .clients: scenario.work.sessions = max(1, scenario.work.sessions / 2)
-        case .calls: scenario.work.callsPerSecond = max(1, scenario.work.callsPerSecond / 2)
+        case .calls: scenario.work.requestsPerSecond = max(1, scenario.work.requestsPerSecond / 2)
         }
     }
 }

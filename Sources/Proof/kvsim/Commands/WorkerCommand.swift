@@ -19,7 +19,7 @@ struct WorkerCommand: ParsableCommand {
             let start = clock()
             let result =
                 points?.run(Int(seed))
-                ?? World(seed: seed, scenario: options.scenario(seed: seed)).run()
+                ?? SimulationRun(seed: seed, scenario: options.scenario(seed: seed)).run()
             // Write unbuffered, because the next seed may crash this process.
             let microseconds = UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)
             let report = SeedReport(result, processorMicroseconds: microseconds)

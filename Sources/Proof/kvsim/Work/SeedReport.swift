@@ -33,7 +33,7 @@ struct SeedReport {
         self.seed = seed
         switch cause {
         case .trap(let place): violation = ("Trap", place)
-        case .hang: violation = ("Hang", "timed out after \(Int(Workers.patienceSeconds)) seconds")
+        case .hang: violation = ("Hang", "timed out after \(Int(Workers.timeoutSeconds)) seconds")
         }
     }
 

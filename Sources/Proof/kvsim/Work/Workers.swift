@@ -28,7 +28,7 @@ struct Workers: Sendable {
     /// Whether a seed that crashed its process is rerun to find the source location.
     var explainsTraps = true
     /// The timeout for all seeds of one child process. A seed takes about a tenth of a second.
-    static let patienceSeconds = 300.0
+    static let timeoutSeconds = 300.0
 
     /// Runs the seeds and passes each report to `report` as it arrives, in any order.
     ///
@@ -108,7 +108,7 @@ struct Workers: Sendable {
             kill(child.processIdentifier, SIGKILL)
         }
         DispatchQueue.global().asyncAfter(
-            deadline: .now() + Self.patienceSeconds, execute: watchdog)
+            deadline: .now() + Self.timeoutSeconds, execute: watchdog)
         let data = pipe.fileHandleForReading.readDataToEndOfFile()
         child.waitUntilExit()
         watchdog.cancel()

@@ -64,7 +64,7 @@ public struct ApplyResult: Sendable {
     /// The effect of an entry, by kind.
     public enum Outcome: Sendable {
         /// A no-op.
-        case nothing
+        case noop
         /// A put.
         case put(PutOutcome)
         /// A deletion.
@@ -100,7 +100,7 @@ public struct ApplyResult: Sendable {
         /// The last will of this lease was set or removed.
         case will(lease: Int64)
         /// Expired changes were removed from the change history.
-        case forgotten
+        case historyExpired
         /// This many retained values of a key were removed.
         case purged(count: Int)
         /// A user or role request succeeded, possibly without changing anything.

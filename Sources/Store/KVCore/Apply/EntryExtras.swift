@@ -21,13 +21,13 @@ public struct EntryExtras: Equatable, Sendable {
     public var address: [UInt8]
     /// The revision of the newest validation rule that the request was checked against; 0 if there
     /// were no rules.
-    public var checkedRules: Int64
+    public var ruleRevision: Int64
 
     /// Creates extras; omitted items are not encoded.
-    public init(reason: [UInt8]? = nil, address: [UInt8] = [], checkedRules: Int64 = 0) {
+    public init(reason: [UInt8]? = nil, address: [UInt8] = [], ruleRevision: Int64 = 0) {
         self.reason = reason
         self.address = address
-        self.checkedRules = checkedRules
+        self.ruleRevision = ruleRevision
     }
 
     /// Returns the bytes that follow the user name in an entry. Each item must be shorter than
@@ -41,9 +41,9 @@ public struct EntryExtras: Equatable, Sendable {
         }
         if let reason { append(.reason, reason) }
         if !address.isEmpty { append(.address, address) }
-        if checkedRules > 0 {
+        if ruleRevision > 0 {
             var part: [UInt8] = []
-            part.append(littleEndian: checkedRules)
+            part.append(littleEndian: ruleRevision)
             append(.checkedRules, part)
         }
         return bytes
@@ -64,7 +64,7 @@ public struct EntryExtras: Equatable, Sendable {
             switch tag {
             case .reason: reason = part
             case .address: address = part
-            case .checkedRules: checkedRules = part.count == 8 ? part.integer(at: 0) : 0
+            case .checkedRules: ruleRevision = part.count == 8 ? part.integer(at: 0) : 0
             case nil: break
             }
         }

@@ -18,12 +18,13 @@ extension Store {
         case .deleteRange:
             (try? DeleteRangeRequest(decoding: body)).map { keyCount($0.key, $0.rangeEnd) } ?? 0
         case .txn: (try? TxnRequest(decoding: body)).map { keyCount(of: $0) } ?? 0
-        case .provisional:
-            (try? LeaseTransaction(decoding: body)).map { keyCount(ofProvisional: $0) } ?? 0
+        case .confirmedCommit:
+            (try? LeaseTransaction(decoding: body)).map { keyCount(ofConfirmedCommit: $0) } ?? 0
         case .leaseRevoke:
             (try? LeaseRevokeRequest(decoding: body)).map { keyCount(ofLeases: [$0.id]) } ?? 0
         case .noop, .put, .compact, .leaseGrant, .leaseCheckpoint, .leaseExpiry, .alarm, .auth,
-            .memberAttributes, .clusterVersion, .configuration, .memberReport, .forget, .purge,
+            .memberAttributes, .clusterVersion, .configuration, .memberReport, .historyExpiry,
+            .purge,
             .will:
             0
         }
@@ -59,10 +60,11 @@ extension Store {
 
     /// Counts the keys of a confirmed commit. If it writes a range, this includes the unconfirmed
     /// changes, because each is compared with that range.
-    func keyCount(ofProvisional request: borrowing LeaseTransaction) -> Int {
+    func keyCount(ofConfirmedCommit request: borrowing LeaseTransaction) -> Int {
         guard let transaction = request.transaction else { return 0 }
         let ranges: [KeyRange] = transaction.writtenRanges
-        let compared: Int = ranges.allSatisfy(\.isSingle) ? 0 : memory.wills.changedKeys.count
+        let compared: Int =
+            ranges.allSatisfy(\.isSingle) ? 0 : extensionState.wills.changedKeys.count
         return keyCount(of: transaction) + compared * ranges.count
     }
 
@@ -70,7 +72,7 @@ extension Store {
     func keyCount(ofLeases ids: [Int64]) -> Int {
         ids.reduce(0) { count, id in
             let attached = leasedKeys.reader.liveCount(leads: id...id)
-            guard let will = memory.wills[id] else { return count + attached }
+            guard let will = extensionState.wills[id] else { return count + attached }
             let transaction = will.transaction.flatMap { try? TxnRequest(decoding: $0[...]) }
             return count + attached + will.changes.count
                 + (transaction.map { keyCount(of: $0) } ?? 0)
@@ -84,18 +86,21 @@ extension Store {
     /// Estimates whether recording this entry would evict more than `limit` old changes from a full
     /// change history. Even a small put can evict a large revision.
     @inline(never)
-    func displacesKeptChanges(moreThan limit: Int, _ entry: ArraySlice<UInt8>) -> Bool {
-        let needed: UInt64 = memory.kept.byteCount + 2 * UInt64(entry.count) + Self.replacedBytes
-        let room: UInt64 = rules.quotaBytes / KeptHistory.shareOfQuota
-        return needed > room && mayKeep(Envelope(again: entry))
-            && memory.kept.hasMore(than: limit, inOldestBytes: needed - room)
+    func evictsChangeRecords(moreThan limit: Int, _ entry: ArraySlice<UInt8>) -> Bool {
+        let needed: UInt64 =
+            extensionState.changeHistory.byteCount + 2 * UInt64(entry.count) + Self.replacedBytes
+        let budget: UInt64 = versionRecord.quotaBytes / ChangeHistory.quotaDivisor
+        return needed > budget && mayRecord(Envelope(redecoding: entry))
+            && extensionState.changeHistory.hasMore(than: limit, inOldestBytes: needed - budget)
     }
 
     /// Returns whether the change history may record this entry. It is false for ordinary writes,
     /// which must stay inline however long the history remains full.
-    private func mayKeep(_ envelope: Envelope) -> Bool {
+    private func mayRecord(_ envelope: Envelope) -> Bool {
         func isKept(_ range: KeyRange) -> Bool {
-            range.isSingle ? memory.keptPrefixes.entry(for: range.start) != nil : keepsPrograms
+            range.isSingle
+                ? extensionState.retainedPrefixes.entry(for: range.start) != nil
+                : retainsAutomaticChanges
         }
         if envelope.hasReason { return true }
         let body: ArraySlice<UInt8> = envelope.body
@@ -107,11 +112,12 @@ extension Store {
                 [KeyRange(key: $0.key, rangeEnd: $0.rangeEnd)]
             }
         case .txn: written = try? TxnRequest(decoding: body).writtenRanges
-        case .provisional:
+        case .confirmedCommit:
             written = try? LeaseTransaction(decoding: body).transaction?.writtenRanges
-        case .leaseRevoke, .leaseExpiry: return keepsPrograms || memory.willBytes > 0
+        case .leaseRevoke, .leaseExpiry:
+            return retainsAutomaticChanges || extensionState.willBytes > 0
         case .noop, .compact, .leaseGrant, .leaseCheckpoint, .alarm, .auth, .memberAttributes,
-            .clusterVersion, .configuration, .memberReport, .forget, .purge, .will:
+            .clusterVersion, .configuration, .memberReport, .historyExpiry, .purge, .will:
             return false
         }
         return written?.contains(where: isKept) ?? false

@@ -27,7 +27,7 @@ public enum EntryKind: UInt8, Sendable, CaseIterable {
     case auth = 10
     /// A ``MemberAttributes``.
     case memberAttributes = 11
-    /// A ``ClusterRules`` record, which sets the cluster version and the quota.
+    /// A ``ClusterVersionRecord`` record, which sets the cluster version and the quota.
     case clusterVersion = 12
     /// A ``MembershipRecord``.
     case configuration = 13
@@ -35,12 +35,12 @@ public enum EntryKind: UInt8, Sendable, CaseIterable {
     case memberReport = 14
     /// A `ProvisionalRequest`: a confirmed commit, which is reverted if its lease expires or is
     /// revoked before confirmation.
-    case provisional = 15
+    case confirmedCommit = 15
     /// A `WillRequest`, which sets or removes the last will of a lease.
     case will = 16
     /// Change history expiry. The body is a little-endian revision, up to which changes are
     /// removed.
-    case forget = 17
+    case historyExpiry = 17
     /// A `PurgeRequest`: the retained changes of a key are removed. From cluster version 6.
     case purge = 18
 }
@@ -140,7 +140,7 @@ public struct Envelope: Sendable {
     }
 
     /// Whether this is an internal entry, which a member proposed without a client request.
-    public var isMembersOwn: Bool { origin.sequence == 0 }
+    public var isInternal: Bool { origin.sequence == 0 }
 
     /// The encoded `EntryExtras`.
     public var extras: ArraySlice<UInt8> { bytes[extrasStart..<bodyStart] }
@@ -198,7 +198,7 @@ public struct Envelope: Sendable {
     }
 
     /// Decodes an entry that has been decoded successfully before.
-    init(again entry: ArraySlice<UInt8>) {
+    init(redecoding entry: ArraySlice<UInt8>) {
         do throws(EnvelopeError) {
             try self.init(decoding: entry)
         } catch {
@@ -224,22 +224,22 @@ public struct Envelope: Sendable {
         let version: FormatVersion = time == nil ? .plain : .timed
         let byteCount = version.headerBytes + user.count + extras.count + body.count
         var entry: [UInt8] = []
-        ByteRoom.append(byteCount: byteCount, to: &entry) { room in
-            room.write(version.rawValue)
-            room.write(kind.rawValue)
-            room.write(UInt16(0))
-            room.write(origin.member)
-            room.write(origin.boot)
-            room.write(origin.sequence)
-            room.write(authRevision)
-            room.write(UInt16(user.count))
+        ByteWriter.append(byteCount: byteCount, to: &entry) { buffer in
+            buffer.write(version.rawValue)
+            buffer.write(kind.rawValue)
+            buffer.write(UInt16(0))
+            buffer.write(origin.member)
+            buffer.write(origin.boot)
+            buffer.write(origin.sequence)
+            buffer.write(authRevision)
+            buffer.write(UInt16(user.count))
             if let time {
-                room.write(time)
-                room.write(UInt16(extras.count))
+                buffer.write(time)
+                buffer.write(UInt16(extras.count))
             }
-            user.withUnsafeBytes { room.write($0) }
-            extras.withUnsafeBytes { room.write($0) }
-            body.withUnsafeBytes { room.write($0) }
+            user.withUnsafeBytes { buffer.write($0) }
+            extras.withUnsafeBytes { buffer.write($0) }
+            body.withUnsafeBytes { buffer.write($0) }
         }
         return entry
     }

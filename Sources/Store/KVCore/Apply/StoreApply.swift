@@ -38,13 +38,13 @@ extension Store {
                 return nil
             }
             if revision > former {
-                if !memory.markedTimes.contains(envelope.time) {
+                if !extensionState.markedTimes.contains(envelope.time) {
                     markTime(of: envelope.time, over: former)
                 }
-                if memory.wantsAllChanges || envelope.hasReason {
-                    remember(envelope.entry, since: former)
+                if extensionState.wantsAllChanges || envelope.hasReason {
+                    processChanges(envelope.entry, since: former)
                 }
-                if memory.hasNewDeletions { noteDeletions(since: former) }
+                if extensionState.hasNewDeletions { noteDeletions(since: former) }
             }
             return ApplyResult(outcome: outcome, revision: revision)
         } catch {
@@ -57,21 +57,22 @@ extension Store {
         _ envelope: Envelope, term: UInt64, _ bounds: RangeBounds, _ keyLimit: Int
     ) throws(EtcdError) -> ApplyResult.Outcome? {
         let (kind, body) = (envelope.kind, envelope.body)
-        let mayBeKept: Bool = memory.wantsAllChanges || envelope.hasReason || memory.willBytes > 0
-        if mayBeKept, displacesKeptChanges(moreThan: keyLimit, envelope.entry) { return nil }
-        let rights = isAuthEnabled ? try rights(of: envelope) : nil
+        let mayBeRecorded: Bool =
+            extensionState.wantsAllChanges || envelope.hasReason || extensionState.willBytes > 0
+        if mayBeRecorded, evictsChangeRecords(moreThan: keyLimit, envelope.entry) { return nil }
+        let rights = isAuthEnabled ? try permissions(of: envelope) : nil
         switch kind {
         case .noop:
-            return .nothing
+            return .noop
         case .put:
             let request = try decoding { () throws(WireError) in try PutRequest(decoding: body) }
-            if memory.hasRules { try checkRules(of: envelope.entry, request, rights) }
+            if extensionState.hasRules { try checkRules(of: envelope.entry, request, rights) }
             return .put(try applyPut(request, rights))
         case .deleteRange:
             let request = try decoding { () throws(WireError) in
                 try DeleteRangeRequest(decoding: body)
             }
-            try Validation.check(request)
+            try RequestValidation.check(request)
             try rights?.check(request)
             if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
             guard visits(keyCount(request.key, request.rangeEnd), within: keyLimit) else {
@@ -84,14 +85,14 @@ extension Store {
         case .txn:
             let request = try decoding { () throws(WireError) in try TxnRequest(decoding: body) }
             guard visits(keyCount(of: request), within: keyLimit) else { return nil }
-            if memory.hasRules { try checkRules(of: envelope.entry, request, rights) }
+            if extensionState.hasRules { try checkRules(of: envelope.entry, request, rights) }
             return .txn(try applyTxn(request, rights, bounds))
-        case .provisional:
+        case .confirmedCommit:
             let request = try decoding { () throws(WireError) in
                 try LeaseTransaction(decoding: body)
             }
-            guard visits(keyCount(ofProvisional: request), within: keyLimit) else { return nil }
-            let outcome = try applyProvisional(request, by: envelope.entry, rights, bounds)
+            guard visits(keyCount(ofConfirmedCommit: request), within: keyLimit) else { return nil }
+            let outcome = try applyConfirmedCommit(request, by: envelope.entry, rights, bounds)
             combine(kind, body)
             return .txn(outcome)
         case .will:
@@ -101,13 +102,13 @@ extension Store {
             try applyWill(request, by: envelope.entry, rights)
             combine(kind, body)
             return .will(lease: request.lease)
-        case .forget:
-            guard hasMemory, body.count == 8 else { throw .malformedEntry }
+        case .historyExpiry:
+            guard supportsChangeHistory, body.count == 8 else { throw .malformedEntry }
             let through: Int64 = body.withUnsafeBytes { $0.integer(at: 0) }
-            if memory.kept.hasMore(than: keyLimit, through: through) { return nil }
-            memory.kept.forget(through: through)
+            if extensionState.changeHistory.hasMore(than: keyLimit, through: through) { return nil }
+            extensionState.changeHistory.expire(through: through)
             combine(kind, body)
-            return .forgotten
+            return .historyExpired
         case .purge:
             let request = try decoding { () throws(WireError) in try PurgeRequest(decoding: body) }
             let count = try applyPurge(request, rights)
@@ -136,7 +137,7 @@ extension Store {
             }
             guard visits(keyCount(ofLeases: [request.id]), within: keyLimit) else { return nil }
             revoke(request.id)
-            carryOutWill(of: request.id, by: envelope.entry)
+            executeWill(of: request.id, by: envelope.entry)
             return .leaseRevoke(id: request.id)
         case .leaseCheckpoint:
             guard let checkpoint = LeaseCheckpoint.decode(body) else { throw .malformedEntry }
@@ -148,7 +149,7 @@ extension Store {
             guard visits(keyCount(ofLeases: ids), within: keyLimit) else { return nil }
             for id in ids where leases[id] != nil {
                 revoke(id)
-                carryOutWill(of: id, by: envelope.entry)
+                executeWill(of: id, by: envelope.entry)
             }
             return .leaseExpiry(ids: ids)
         case .memberAttributes:
@@ -172,15 +173,18 @@ extension Store {
             return .configuration
         case .clusterVersion:
             // A member that does not support this cluster version has stopped before applying it.
-            guard let rules = ClusterRules.decode(body),
-                rules.version <= ClusterRules.newestVersion
+            guard let rules = ClusterVersionRecord.decode(body),
+                rules.clusterVersion <= ClusterVersionRecord.newestVersion
             else { throw .malformedEntry }
             // Reset the size of the last rejected write, because a member that loaded a snapshot of
             // cluster version 1 does not have it.
-            if rules.version > self.rules.version { refusedBytes = 0 }
-            if !hasMemory, revision > 1 { memory.deletions = FolderDeletions(since: revision) }
-            self.rules = ClusterRules(
-                version: max(self.rules.version, rules.version), quotaBytes: rules.quotaBytes)
+            if rules.clusterVersion > self.versionRecord.clusterVersion { rejectedBytes = 0 }
+            if !supportsChangeHistory, revision > 1 {
+                extensionState.deletions = PrefixDeletions(since: revision)
+            }
+            self.versionRecord = ClusterVersionRecord(
+                clusterVersion: max(self.versionRecord.clusterVersion, rules.clusterVersion),
+                quotaBytes: rules.quotaBytes)
             readReservedKeys()
             combine(kind, body)
             return .clusterVersion
@@ -191,7 +195,7 @@ extension Store {
                 throw .memberNotFound
             }
             if request.action == .resync {
-                guard isInDoubt(request.member) else { throw .notInDoubt }
+                guard hasCorruptionAlarm(request.member) else { throw .noCorruptionAlarm }
                 combine(kind, body)
                 return .resync(member: request.member)
             }
@@ -200,7 +204,9 @@ extension Store {
             return .alarms(changed)
         case .auth:
             guard let entry = AuthEntry.decode(body) else { throw .malformedEntry }
-            guard rules.version >= ClusterRules.versionWithUsers else { throw .notCapable }
+            guard versionRecord.clusterVersion >= ClusterVersionRecord.versionWithUsers else {
+                throw .notCapable
+            }
             try rights?.checkRoot()
             try applyAuth(entry)
             combine(kind, body)
@@ -211,26 +217,26 @@ extension Store {
     /// Changes users and roles in place, unless a view shares them.
     private mutating func applyAuth(_ entry: AuthEntry) throws(EtcdError) {
         var auth: AuthState = auth
-        rightsCache.removeAll()
+        permissionCache.removeAll()
         authBox = Boxed(AuthState())
         defer { authBox = Boxed(auth) }
         if try auth.apply(entry), entry.change == .disable,
-            rules.version >= ClusterRules.versionWithTokenRevocation
+            versionRecord.clusterVersion >= ClusterVersionRecord.versionWithTokenRevocation
         {
             auth.revokeTokens()
         }
     }
 
     /// Returns the permissions of the entry's user, or nil for an internal entry.
-    private func rights(of envelope: Envelope) throws(EtcdError) -> Rights? {
-        guard !envelope.isMembersOwn else { return nil }
+    private func permissions(of envelope: Envelope) throws(EtcdError) -> EffectivePermissions? {
+        guard !envelope.isInternal else { return nil }
         switch envelope.kind {
         case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .alarm, .auth,
-            .provisional, .will, .purge:
-            return try rightsCache.rights(
-                of: envelope.user, provenAt: envelope.authRevision, in: authBox)
+            .confirmedCommit, .will, .purge:
+            return try permissionCache.permissions(
+                of: envelope.user, authRevision: envelope.authRevision, in: authBox)
         case .noop, .leaseCheckpoint, .leaseExpiry, .memberAttributes, .clusterVersion,
-            .configuration, .memberReport, .forget:
+            .configuration, .memberReport, .historyExpiry:
             return nil
         }
     }
@@ -248,31 +254,32 @@ extension Store {
     // The helpers are inlined, because a non-mutating call on a store that is being mutated copies
     // it.
     private mutating func applyPut(
-        _ request: PutRequest, _ rights: Rights?
+        _ request: PutRequest, _ permissions: EffectivePermissions?
     ) throws(EtcdError) -> PutOutcome {
-        try Validation.check(request)
-        if let rights { try check(request, rights) }
+        try RequestValidation.check(request)
+        if let permissions { try check(request, permissions) }
         if request.lease != 0 && leases[request.lease] == nil { throw .leaseNotFound }
-        try checkQuota(adding: cost(of: request, keeping: try versionKept(by: request)))
+        try checkQuota(adding: cost(of: request, keeping: try versionReused(by: request)))
         let outcome = put(request)
         finishRevision()
         return outcome
     }
 
     @inline(__always)
-    private func check(_ request: PutRequest, _ rights: Rights) throws(EtcdError) {
+    private func check(_ request: PutRequest, _ permissions: EffectivePermissions) throws(EtcdError)
+    {
         // Most puts can be authorized without the store, and passing it costs a copy.
         guard request.lease != 0 || request.key.isReservedKey else {
-            return try rights.checkKey(of: request)
+            return try permissions.checkKey(of: request)
         }
-        try rights.check(request, in: leasedKeys.reader)
-        if appliesIndirectPermissions { try checkIndirect(request, rights) }
+        try permissions.check(request, in: leasedKeys.reader)
+        if appliesIndirectPermissions { try checkIndirect(request, permissions) }
     }
 
     /// Returns the current version of a key if the put keeps its value or lease. Other puts look up
     /// their key only once, when they execute, because the lookup dominates the cost of a put.
     @inline(__always)
-    func versionKept(by request: PutRequest) throws(EtcdError) -> VersionStorage? {
+    func versionReused(by request: PutRequest) throws(EtcdError) -> VersionStorage? {
         guard request.ignoreValue || request.ignoreLease else { return nil }
         guard let old = current(request.key) else { throw .keyNotFound }
         return old
@@ -286,10 +293,11 @@ extension Store {
 
     @inline(__always)
     mutating func checkQuota(adding bytes: UInt64) throws(EtcdError) {
-        guard logicalBytes + bytes <= rules.quotaBytes, raisedAlarms.isEmpty || !isClosedForWrites
+        guard logicalBytes + bytes <= versionRecord.quotaBytes,
+            raisedAlarms.isEmpty || !isClosedForWrites
         else {
             Bound.quota.reached()
-            refusedBytes = bytes
+            rejectedBytes = bytes
             throw .noSpace
         }
     }
@@ -376,7 +384,7 @@ extension Store {
     /// Detaches a key from its lease, and returns its tombstone.
     private mutating func tombstone(for old: VersionStorage) -> VersionStorage {
         if old.lease != 0 { leasedKeys.remove(positionOf: old) }
-        memory.hasNewDeletions = true
+        extensionState.hasNewDeletions = true
         return old.withKey { [openRevision, pendingChanges] key in
             VersionStorage.make(
                 createRevision: 0, modRevision: openRevision, version: 0, lease: 0,
@@ -391,8 +399,8 @@ extension Store {
     private mutating func record(
         _ version: consuming VersionStorage, replacing replaced: consuming VersionStorage?
     ) {
-        if version.isReserved { memory.noteReservedKey(version) }
-        let reclaimable = History.reclaimable(by: version, replacing: replaced)
+        if version.isReserved { extensionState.noteReservedKey(version) }
+        let reclaimable = RevisionHistory.reclaimable(by: version, replacing: replaced)
         version.follow(consume replaced)
         versionBytes += version.logicalBytes
         pendingChanges += 1
@@ -421,7 +429,7 @@ extension Store {
     private mutating func applyGrant(
         _ request: LeaseGrantRequest
     ) throws(EtcdError) -> ApplyResult.Outcome {
-        try Validation.check(request)
+        try RequestValidation.check(request)
         // The proposer has already chosen an ID and raised the TTL to the minimum.
         guard request.id != 0, request.ttl > 0 else { throw .malformedEntry }
         guard leases[request.id] == nil else { throw .leaseExists }
@@ -472,7 +480,7 @@ extension Store {
     }
 }
 
-extension History {
+extension RevisionHistory {
     /// Returns the logical bytes that compacting `version` frees: the size of the version that it
     /// replaced, plus its own if it is a tombstone. A replaced tombstone is already accounted for.
     static func reclaimable(

@@ -15,11 +15,11 @@ public struct StoreLimits: Equatable, Sendable {
     public var quotaBytes: UInt64
 
     /// The default number of versions per key that the change history retains.
-    public var keptVersions = 50
+    public var retainedVersions = 50
     /// The maximum number of changes that the change history records for one entry.
-    public var keptChangesAtOnce = 100_000
+    public var recordedChangesPerEntry = 100_000
     /// The maximum number of unconfirmed changes per lease, which are all reverted in one entry.
-    public var provisionalChanges = 2_000
+    public var unconfirmedChanges = 2_000
 
     /// Creates limits, by default with etcd's quota of 2 GiB.
     public init(quotaBytes: UInt64 = 2 << 30) {

@@ -3,16 +3,18 @@ import EtcdWire
 extension Store {
     /// Applies a transaction: compares, checks, then operations, all in one revision.
     mutating func applyTxn(
-        _ request: TxnRequest, _ rights: Rights?, _ bounds: RangeBounds
+        _ request: TxnRequest, _ permissions: EffectivePermissions?, _ bounds: RangeBounds
     ) throws(EtcdError) -> TxnOutcome {
-        try Validation.checkApplied(request)
-        if let rights { try rights.check(request, in: leasedKeys.reader) }
-        if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
-        return try runTxn(request, readingAs: rights, bounds)
+        try RequestValidation.checkApplied(request)
+        if let permissions { try permissions.check(request, in: leasedKeys.reader) }
+        if let permissions, appliesIndirectPermissions { try checkIndirect(request, permissions) }
+        return try runTxn(request, readingAs: permissions, bounds)
     }
 
     /// Runs a transaction that is valid and authorized.
-    mutating func runTxn(_ request: TxnRequest, readingAs rights: Rights?, _ bounds: RangeBounds)
+    mutating func runTxn(
+        _ request: TxnRequest, readingAs permissions: EffectivePermissions?, _ bounds: RangeBounds
+    )
         throws(EtcdError)
         -> TxnOutcome
     {
@@ -24,7 +26,7 @@ extension Store {
         if bytes > 0 { try checkQuota(adding: bytes) }
         var run = path[...]
         var budget = ResponseBudget(bounds)
-        let outcome = run.isEmpty ? nil : execute(request, &run, rights, &budget)
+        let outcome = run.isEmpty ? nil : execute(request, &run, permissions, &budget)
         finishRevision()
         guard let outcome else { preconditionFailure("the branch path is empty") }
         return outcome
@@ -36,7 +38,7 @@ extension Store {
         _ request: TxnRequest, maximumOperations: Int, within bounds: RangeBounds = .unbounded,
         by principal: Principal? = nil
     ) throws(EtcdError) -> TxnOutcome {
-        try Validation.check(request, maximumOperations: maximumOperations)
+        try RequestValidation.check(request, maximumOperations: maximumOperations)
         return try read(request, succeeded: allHold(request.compare), bounds, principal)
     }
 
@@ -48,7 +50,7 @@ extension Store {
         within bounds: RangeBounds, by principal: Principal?
     ) throws(EtcdError) -> LargeResponse? {
         guard keyCount(of: request.compare) > bounds.visits else { return nil }
-        try Validation.check(request, maximumOperations: maximumOperations)
+        try RequestValidation.check(request, maximumOperations: maximumOperations)
         func branch(_ succeeded: Bool) -> Result<LargeResponse, EtcdError> {
             do throws(EtcdError) {
                 let outcome = try read(request, succeeded: succeeded, bounds, principal)
@@ -68,14 +70,14 @@ extension Store {
     private func read(
         _ request: TxnRequest, succeeded: Bool, _ bounds: RangeBounds, _ principal: Principal?
     ) throws(EtcdError) -> TxnOutcome {
-        let rights = isAuthEnabled ? try self.rights(of: principal) : nil
+        let permissions = isAuthEnabled ? try self.permissions(of: principal) : nil
         var budget = ResponseBudget(bounds)
         var responses: [OperationOutcome] = []
         for operation in succeeded ? request.success : request.failure {
             switch operation {
             case .range(let range):
                 try checkTxnRange(range)
-                responses.append(rangeInside(range, rights, &budget))
+                responses.append(rangeInside(range, permissions, &budget))
             case .empty, .put, .deleteRange, .txn:
                 preconditionFailure("a read-only transaction has an operation other than a range")
             }
@@ -156,7 +158,7 @@ extension Store {
             switch operation {
             case .range(let range): try checkTxnRange(range)
             case .put(let put):
-                let old = try versionKept(by: put)
+                let old = try versionReused(by: put)
                 if put.lease != 0 && leases[put.lease] == nil { throw .leaseNotFound }
                 bytes += cost(of: put, keeping: old)
             case .deleteRange, .empty: break
@@ -174,7 +176,7 @@ extension Store {
     // MARK: Execution
 
     private mutating func execute(
-        _ request: TxnRequest, _ path: inout ArraySlice<Bool>, _ rights: Rights?,
+        _ request: TxnRequest, _ path: inout ArraySlice<Bool>, _ permissions: EffectivePermissions?,
         _ budget: inout ResponseBudget
     ) -> TxnOutcome {
         let succeeded = path.removeFirst()
@@ -183,7 +185,7 @@ extension Store {
         responses.reserveCapacity(operations.count)
         for operation in operations {
             switch operation {
-            case .range(let range): responses.append(rangeInside(range, rights, &budget))
+            case .range(let range): responses.append(rangeInside(range, permissions, &budget))
             case .put(let request):
                 let outcome = put(request)
                 if let previous = outcome.previous { budget.take(previous.storage) }
@@ -194,7 +196,8 @@ extension Store {
                     deleteRange(request, &budget).map { .deleteRange($0) }
                         ?? .deferred(
                             LargeRange(request, revision: revision, includedChanges: changes)))
-            case .txn(let nested): responses.append(.txn(execute(nested, &path, rights, &budget)))
+            case .txn(let nested):
+                responses.append(.txn(execute(nested, &path, permissions, &budget)))
             case .empty: preconditionFailure("an empty operation passed request validation")
             }
         }
@@ -203,11 +206,12 @@ extension Store {
 
     /// Executes a range inside a transaction, where it sees the transaction's earlier writes.
     private func rangeInside(
-        _ request: RangeRequest, _ rights: Rights?, _ budget: inout ResponseBudget
+        _ request: RangeRequest, _ permissions: EffectivePermissions?,
+        _ budget: inout ResponseBudget
     )
         -> OperationOutcome
     {
-        let filter = StagedValueFilter(rights, request.keys)
+        let filter = StagedValueFilter(permissions, request.keys)
         let reader = RangeReader(
             tree: tree.reader, revision: visibleRevision, compactedRevision: compactedRevision)
         do throws(EtcdError) {

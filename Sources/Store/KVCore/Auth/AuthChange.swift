@@ -159,7 +159,7 @@ extension AuthState {
             guard users[name] == nil else { throw .userExists }
             users.set(User(name: name, passwordHash: hash, passwordRevision: revision + 1))
         case .deleteUser(let name):
-            try checkIsNoRoot(name)
+            try checkIsNotRoot(name)
             _ = try user(named: name)
             users.remove(name)
         case .changePassword(let name, let hash):
@@ -184,7 +184,7 @@ extension AuthState {
             user.roles.sort { compareBytes($0[...], $1[...]) < 0 }
             users.set(user)
         case .revokeRole(let role, let name):
-            if role == Self.root { try checkIsNoRoot(name) }
+            if role == Self.root { try checkIsNotRoot(name) }
             var user = try user(named: name)
             guard user.roles.contains(role) else { throw .roleNotGranted }
             user.roles.removeAll { $0 == role }
@@ -204,7 +204,7 @@ extension AuthState {
             guard roles[name] == nil else { throw .roleExists }
             roles.set(Role(name: name))
         case .deleteRole(let name):
-            try checkIsNoRoot(name)
+            try checkIsNotRoot(name)
             _ = try role(named: name)
             roles.remove(name)
             for var user in users.items where user.roles.contains(name) {
@@ -216,7 +216,7 @@ extension AuthState {
             guard roles.update(name, { $0.grant(permission) }) else { throw .roleNotFound }
         case .revokePermission(let key, let rangeEnd, let name):
             var role = try role(named: name)
-            let left = role.permissions.filter { !$0.covers(key: key, rangeEnd: rangeEnd) }
+            let left = role.permissions.filter { !$0.hasRange(key: key, rangeEnd: rangeEnd) }
             guard left.count < role.permissions.count else { throw .permissionNotGranted }
             role.set(left)
             roles.set(role)
@@ -237,7 +237,7 @@ extension AuthState {
 
     /// Protects the root user and role while authentication is enabled. Without them, the cluster
     /// could no longer be administered.
-    private func checkIsNoRoot(_ name: [UInt8]) throws(EtcdError) {
+    private func checkIsNotRoot(_ name: [UInt8]) throws(EtcdError) {
         guard !isEnabled || name != Self.root else { throw .invalidAuthManagement }
     }
 

@@ -33,7 +33,7 @@ extension AuthState {
             default: try reader.skip(field)
             }
         }
-        let hasPassword = !(try NameFields.hasFlag(options)) && !hash.isEmpty
+        let hasPassword = !(try AuthRequestFields.hasFlag(options)) && !hash.isEmpty
         _ = try apply(
             AuthEntry(.addUser(name, passwordHash: hasPassword ? hash : nil), tokenSecret: []))
         for role in roles where role == Self.root || self.roles[role] != nil {

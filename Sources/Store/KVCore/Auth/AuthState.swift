@@ -73,7 +73,7 @@ public struct AuthState: Sendable {
                 if isAfter { end = middle } else { place = middle + 1 }
             }
             let isReplaced = { (old: Permission) -> Bool in
-                old.covers(key: new.key, rangeEnd: new.rangeEnd)
+                old.hasRange(key: new.key, rangeEnd: new.rangeEnd)
             }
             let replaces: Bool = permissions[..<place].reversed().prefix { $0.key == new.key }
                 .contains(where: isReplaced)

@@ -9,7 +9,7 @@ struct NameTable<Item: Named>: Sendable {
     private(set) var items: [Item] = []
 
     /// Returns the index of a name, or its insertion point if it is absent.
-    private func place(of name: ArraySlice<UInt8>) -> (index: Int, isTaken: Bool) {
+    private func search(for name: ArraySlice<UInt8>) -> (index: Int, isTaken: Bool) {
         name.withUnsafeBytes { name in
             var low = 0
             var high = items.count
@@ -24,12 +24,12 @@ struct NameTable<Item: Named>: Sendable {
     }
 
     func index(of name: ArraySlice<UInt8>) -> Int? {
-        let (index, isTaken) = place(of: name)
+        let (index, isTaken) = search(for: name)
         return isTaken ? index : nil
     }
 
     subscript(name: ArraySlice<UInt8>) -> Item? {
-        let (index, isTaken) = place(of: name)
+        let (index, isTaken) = search(for: name)
         return isTaken ? items[index] : nil
     }
 
@@ -37,7 +37,7 @@ struct NameTable<Item: Named>: Sendable {
 
     /// Adds an item, replacing any item with the same name.
     mutating func set(_ item: Item) {
-        let (index, isTaken) = place(of: item.name[...])
+        let (index, isTaken) = search(for: item.name[...])
         if isTaken { items[index] = item } else { items.insert(item, at: index) }
     }
 
@@ -49,7 +49,7 @@ struct NameTable<Item: Named>: Sendable {
     }
 
     mutating func remove(_ name: [UInt8]) {
-        let (index, isTaken) = place(of: name[...])
+        let (index, isTaken) = search(for: name[...])
         if isTaken { items.remove(at: index) }
     }
 }

@@ -61,7 +61,7 @@ public struct Permission: Equatable, Sendable {
 
     /// Returns whether the permission has exactly this range, so that a grant or revocation of the
     /// range replaces it.
-    func covers(key: [UInt8], rangeEnd: [UInt8]) -> Bool {
+    func hasRange(key: [UInt8], rangeEnd: [UInt8]) -> Bool {
         self.key == key && self.rangeEnd == rangeEnd
     }
 

@@ -5,25 +5,25 @@ import JSONCoding
 /// determine the values that subscribers see for other keys, so permission for them alone is not
 /// enough.
 struct RolloutPermissions {
-    let rights: Rights
+    let permissions: EffectivePermissions
     let reader: RangeReader
 
     /// Returns whether the user may overwrite or delete everything in a range. The result does not
     /// depend on the stored keys, so it also holds for a last will that runs later.
     func allowChange(of range: KeyRange) -> Bool {
-        guard rights.allow(.write, stagedIn: range) else { return false }
+        guard permissions.allow(.write, stagedIn: range) else { return false }
         if let records = range.suffixes(after: ReservedKeys.rolloutRecords),
             !owns(records.commonPrefix)
         {
             return false
         }
         guard let refusals = range.suffixes(after: ReservedKeys.refusals) else { return true }
-        return owns(Self.rolloutPrefix(ofRefusal: refusals.commonPrefix))
+        return owns(Self.rolloutPrefix(ofFailureReport: refusals.commonPrefix))
     }
 
     func allow(_ request: DeleteRangeRequest, isDeferred: Bool = false) -> Bool {
         allow(KeyRange(key: request.key, rangeEnd: request.rangeEnd), isDeferred: isDeferred) {
-            allowChange(of: $0) && (!request.prevKV || rights.allow(.read, stagedIn: $0))
+            allowChange(of: $0) && (!request.prevKV || permissions.allow(.read, stagedIn: $0))
         }
     }
 
@@ -48,11 +48,12 @@ struct RolloutPermissions {
         guard request.key.isReservedKey else { return true }
         let key = KeyRange(key: request.key, rangeEnd: [])
         guard request.key.starts(with: ReservedKeys.refusals) else {
-            return allowChange(of: key) && (!request.prevKV || rights.allow(.read, stagedIn: key))
+            return allowChange(of: key)
+                && (!request.prevKV || permissions.allow(.read, stagedIn: key))
         }
         // The lease's expiry would delete the failure report.
         if isDeferred || request.lease != 0, !allowChange(of: key) { return false }
-        return owns([]) || allowRefusal(request)
+        return owns([]) || allowFailureReport(request)
     }
 
     func allow(_ request: TxnRequest, isDeferred: Bool) -> Bool {
@@ -66,7 +67,7 @@ struct RolloutPermissions {
         }
         return request.compare.allSatisfy {
             allow(KeyRange(key: $0.key, rangeEnd: $0.rangeEnd), isDeferred: isDeferred) {
-                rights.allow(.read, stagedIn: $0)
+                permissions.allow(.read, stagedIn: $0)
             }
         } && request.success.allSatisfy(isAllowed) && request.failure.allSatisfy(isAllowed)
     }
@@ -76,16 +77,16 @@ struct RolloutPermissions {
     /// Returns whether the user may report that a rollout failed. Clients match a report by the
     /// revision in its value, and promotion matches it by its key, so the user must take part in
     /// both rollouts.
-    private func allowRefusal(_ request: PutRequest) -> Bool {
+    private func allowFailureReport(_ request: PutRequest) -> Bool {
         // A future revision could become the revision of any rollout.
-        guard let revision = Self.refusedRevision([UInt8](request.value)),
+        guard let revision = Self.reportedRevision([UInt8](request.value)),
             revision <= reader.revision
         else { return false }
         let named = Self.rolloutPrefix(
-            ofRefusal: request.key.dropFirst(ReservedKeys.refusals.count))
+            ofFailureReport: request.key.dropFirst(ReservedKeys.refusals.count))
         var replaced: Int64?
         reader.visit(KeyRange(key: request.key, rangeEnd: []), at: .max) {
-            replaced = Self.refusedRevision(KeyVersion($0).value)
+            replaced = Self.reportedRevision(KeyVersion($0).value)
             return false
         }
         var isAllowed = true
@@ -103,30 +104,31 @@ struct RolloutPermissions {
     }
 
     private func owns(_ prefix: ArraySlice<UInt8>) -> Bool {
-        rights.allow(.write, KeyRange(prefix: prefix))
+        permissions.allow(.write, KeyRange(prefix: prefix))
     }
 
     private func readsStagedKey(below prefix: ArraySlice<UInt8>) -> Bool {
         var isFound = false
         reader.visit(KeyRange(prefix: ReservedKeys.newValues[...] + prefix), at: .max) {
-            isFound = rights.allow(
+            isFound = permissions.allow(
                 .read, key: KeyVersion($0).key.dropFirst(ReservedKeys.newValues.count))
             return !isFound
         }
         return isFound
     }
 
-    private static func rolloutPrefix(ofRefusal name: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    private static func rolloutPrefix(ofFailureReport name: ArraySlice<UInt8>) -> ArraySlice<UInt8>
+    {
         name[..<(name.lastIndex(of: UInt8(ascii: "/")) ?? name.startIndex)]
     }
 
     /// Returns the rollout revision in a failure report. It must agree with `KVRollouts.Refusal`,
     /// which uses the last property of that name.
-    private static func refusedRevision(_ value: [UInt8]) -> Int64? {
+    private static func reportedRevision(_ value: [UInt8]) -> Int64? {
         var revision: Int64?
         var reader = JSONReader(value, maxDepth: 8)
-        do throws(JSONReader.Fault) {
-            try reader.readObject { (reader, name) throws(JSONReader.Fault) in
+        do throws(JSONReader.ParseError) {
+            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
                 guard name.elementsEqual("rollout".utf8) else { return try reader.skipValue() }
                 revision = Int64(String(decoding: try reader.readNumber(), as: UTF8.self))
             }

@@ -3,12 +3,12 @@ import EtcdWire
 /// Omits a rollout's staged values from a read if the user may not read their target keys. Clients
 /// read all rollouts as one range, so that range cannot simply be denied.
 final class StagedValueFilter: Sendable {
-    private let rights: Rights
+    private let permissions: EffectivePermissions
 
     /// Creates a filter, or returns nil if the user may see everything in the range.
-    init?(_ rights: Rights?, _ range: @autoclosure () -> KeyRange) {
-        guard let rights, !rights.allow(.read, stagedIn: range()) else { return nil }
-        self.rights = rights
+    init?(_ permissions: EffectivePermissions?, _ range: @autoclosure () -> KeyRange) {
+        guard let permissions, !permissions.allow(.read, stagedIn: range()) else { return nil }
+        self.permissions = permissions
     }
 
     func hides(_ version: VersionStorage) -> Bool {
@@ -16,11 +16,11 @@ final class StagedValueFilter: Sendable {
     }
 
     func hides(key: [UInt8]) -> Bool {
-        !rights.allow(.read, stagedIn: KeyRange(key: key[...], rangeEnd: []))
+        !permissions.allow(.read, stagedIn: KeyRange(key: key[...], rangeEnd: []))
     }
 }
 
-extension Rights {
+extension EffectivePermissions {
     /// Returns whether the user has this access to every key whose staged value is in a range.
     func allow(_ access: Permission.Access, stagedIn range: KeyRange) -> Bool {
         guard !isRoot, var keys = range.suffixes(after: ReservedKeys.newValues) else { return true }

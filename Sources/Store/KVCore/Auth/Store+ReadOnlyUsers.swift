@@ -11,8 +11,9 @@ extension Store {
     /// Rejects a read-only user's lease grant once leases take their share of the quota. Such users
     /// do need some leases: etcd's client opens a session to observe an election.
     public func checkLeaseGrant(by principal: Principal?) throws(EtcdError) {
-        let limit: UInt64 = rules.quotaBytes / Self.readOnlyLeaseShare / StoreLimits.leaseBytes
-        guard leases.count >= limit, try self.rights(of: principal)?.isReadOnly == true else {
+        let limit: UInt64 =
+            versionRecord.quotaBytes / Self.readOnlyLeaseShare / StoreLimits.leaseBytes
+        guard leases.count >= limit, try self.permissions(of: principal)?.isReadOnly == true else {
             return
         }
         throw .tooManyLeasesForReader
@@ -21,7 +22,7 @@ extension Store {
     /// Rejects a read-only user's last will, which could change nothing. A malformed request is
     /// rejected elsewhere.
     public func checkWill(_ body: ArraySlice<UInt8>, by principal: Principal?) throws(EtcdError) {
-        guard try self.rights(of: principal)?.isReadOnly == true,
+        guard try self.permissions(of: principal)?.isReadOnly == true,
             (try? LeaseTransaction(decoding: body))?.transaction != nil
         else { return }
         throw .permissionDenied

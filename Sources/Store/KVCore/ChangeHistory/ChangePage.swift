@@ -13,7 +13,7 @@ struct ChangePage {
     }
 
     /// Each change, with the version that it replaced if that is retained.
-    var items: [(change: KeptChange, replaced: KeyValue?)] = []
+    var items: [(change: ChangeRecord, replaced: KeyValue?)] = []
     /// The start of the next page, or nil on the last page. It never reveals an unreadable key.
     var next: (revision: Int64, key: ArraySlice<UInt8>)?
 }
@@ -29,12 +29,13 @@ extension Store {
         }
         let ranges = request.ranges.map { KeyRange(key: $0.key, rangeEnd: $0.rangeEnd) }
         var keys = RangeUnion(ranges.isEmpty ? [.everything] : ranges)
-        if let rights = try self.rights(of: principal), !rights.isRoot {
-            keys = keys.intersection(rights.readableKeys)
+        if let permissions = try self.permissions(of: principal), !permissions.isRoot {
+            keys = keys.intersection(permissions.readableKeys)
         }
         var limits = limits
         if request.limit > 0 { limits.changes = min(limits.changes, Int(request.limit)) }
-        var scan = ChangeScan(kept: memory.kept, keys: keys, limits: limits)
+        var scan = ChangeScan(
+            changeHistory: extensionState.changeHistory, keys: keys, limits: limits)
         let isContinued = (1...revision).contains(request.revision)
         scan.run(
             from: isContinued ? request.revision : revision, isContinued ? request.fromKey : [])
@@ -45,14 +46,15 @@ extension Store {
 /// Fills a page. It seeks past unwanted keys, so that a revision with 100,000 of them costs one
 /// search.
 private struct ChangeScan {
-    let kept: KeptHistory
+    let changeHistory: ChangeHistory
     let keys: RangeUnion
     /// The remaining budget of the request.
     var limits: ChangePage.Limits
     var page = ChangePage()
 
     mutating func run(from newest: Int64, _ firstKey: ArraySlice<UInt8>) {
-        guard keys.first(from: []) != nil, let oldest = kept.first(from: 0)?.modRevision else {
+        guard keys.first(from: []) != nil, let oldest = changeHistory.first(from: 0)?.modRevision
+        else {
             return
         }
         var (revision, key) = (newest, firstKey)
@@ -71,14 +73,14 @@ private struct ChangeScan {
                 return false
             }
             guard let record = first(in: revision, from: wanted) else { return true }
-            from = record.withKey(KeptPlace.key)[...]
+            from = record.withKey(ChangeRecordKey.key)[...]
             guard keys.contains(from) else { continue }
             guard limits.changes > 0, limits.bytes > 0 else {
                 page.next = (revision, from)
                 return false
             }
-            let change = KeptChange(record)
-            let replaced = kept.replaced(by: change)
+            let change = ChangeRecord(record)
+            let replaced = changeHistory.replaced(by: change)
             page.items.append((change, replaced))
             limits.changes -= 1
             limits.bytes -= record.keyLength + record.valueLength + (replaced?.value.count ?? 0)
@@ -91,8 +93,8 @@ private struct ChangeScan {
     {
         limits.searches -= 1
         var first: VersionStorage?
-        KeptPlace.escaped(key).withUnsafeBytes { place in
-            kept.byRevision.reader.scan(from: TreePosition(lead: revision, bytes: place)) {
+        ChangeRecordKey.escaped(key).withUnsafeBytes { place in
+            changeHistory.byRevision.reader.scan(from: TreePosition(lead: revision, bytes: place)) {
                 if $0.modRevision == revision { first = $0 }
                 return false
             }
@@ -107,7 +109,7 @@ private struct ChangeScan {
         while found + 1 < end {
             let probe = max(end - step, found + (end - found) / 2)
             limits.searches -= 1
-            if let revision = kept.first(from: probe)?.modRevision, revision < end {
+            if let revision = changeHistory.first(from: probe)?.modRevision, revision < end {
                 found = revision
             } else {
                 (end, step) = (probe, min(step, .max / 2) * 2)

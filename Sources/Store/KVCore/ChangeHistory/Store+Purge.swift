@@ -4,12 +4,16 @@ import EtcdWire
 
 extension Store {
     /// Whether every member can apply a purge.
-    public var canPurge: Bool { rules.version >= ClusterRules.versionWithPurgeAndDocumentRules }
+    public var canPurge: Bool {
+        versionRecord.clusterVersion >= ClusterVersionRecord.versionWithPurgeAndDocumentRules
+    }
 
     /// Purges a key and its staged rollout value. Returns the number of values removed.
-    mutating func applyPurge(_ request: PurgeRequest, _ rights: Rights?) throws(EtcdError) -> Int {
+    mutating func applyPurge(_ request: PurgeRequest, _ permissions: EffectivePermissions?)
+        throws(EtcdError) -> Int
+    {
         guard canPurge else { throw .notCapable }
-        try rights?.checkRoot()
+        try permissions?.checkRoot()
         guard !request.key.isEmpty else { throw .emptyKey }
         let (key, staged) = ([UInt8](request.key), ReservedKeys.newValues + request.key)
         try checkNotPending(key)
@@ -21,19 +25,20 @@ extension Store {
     /// back on a revert.
     @inline(never)
     private func checkNotPending(_ key: [UInt8]) throws(EtcdError) {
-        guard let lease = memory.wills.lease(ofChanged: key) else { return }
-        throw .changeIsWaiting(key: key, lease: lease)
+        guard let lease = extensionState.wills.lease(ofChanged: key) else { return }
+        throw .unconfirmedChangeExists(key: key, lease: lease)
     }
 
     private mutating func purge(_ key: ArraySlice<UInt8>) -> Int {
-        let records = memory.kept.removeAll(ofKey: key)
-        let changes = records.map(KeptChange.init)
+        let records = extensionState.changeHistory.removeAll(ofKey: key)
+        let changes = records.map(ChangeRecord.init)
         var count = changes.count { !$0.isDeletion } + changes.count { $0.before != nil }
         // Without this trace, a rollback would conclude that the key had never existed.
         if let deletion = changes.first(where: \.isDeletion) {
             key.withUnsafeBytes { key in
-                let revision = max(memory.deletions.last(near: key), deletion.numbers.modRevision)
-                memory.deletions.note(key, at: revision)
+                let revision = max(
+                    extensionState.deletions.last(near: key), deletion.numbers.modRevision)
+                extensionState.deletions.note(key, at: revision)
             }
         }
         // The record of the current value reveals nothing that a read does not, and names its
@@ -41,10 +46,10 @@ extension Store {
         if let version = current(key), let newest = changes.first,
             newest.numbers.modRevision == version.modRevision
         {
-            let content = KeptChange.Content(
-                previousRevision: newest.previousRevision == 0 ? 0 : KeptChange.unknownRevision,
+            let content = ChangeRecord.Content(
+                previousRevision: newest.previousRevision == 0 ? 0 : ChangeRecord.unknownRevision,
                 before: nil, note: newest.note)
-            memory.kept.add(KeptChange.record(of: version, content))
+            extensionState.changeHistory.add(ChangeRecord.record(of: version, content))
             count -= 1
         }
         return count

@@ -10,7 +10,7 @@ public struct ReservedKeysState: Equatable, Sendable {
 }
 
 /// The unparsed validation rules of a store.
-public struct StoredRules: Sendable {
+public struct StoredValidationRules: Sendable {
     /// Each rule's key prefix and text.
     public var rules: [(prefix: [UInt8], text: [UInt8])] = []
     /// The revision at which a rule was last changed or deleted.
@@ -21,42 +21,46 @@ public struct StoredRules: Sendable {
 
 extension Store {
     /// Whether any validation rule exists.
-    @inlinable public var hasValueRules: Bool { memory.hasRules }
+    @inlinable public var hasValidationRules: Bool { extensionState.hasRules }
 
     /// Whether all members can read exact rules, document rules and older JSON Schema drafts.
     public var allowsExtendedRules: Bool {
-        rules.version >= ClusterRules.versionWithPurgeAndDocumentRules
+        versionRecord.clusterVersion >= ClusterVersionRecord.versionWithPurgeAndDocumentRules
     }
 
     /// A token that changes when a rule or retention setting changes, or the store is replaced.
     public var reservedKeysState: ReservedKeysState {
-        ReservedKeysState(store: ObjectIdentifier(memory), readCount: memory.readCount)
+        ReservedKeysState(
+            store: ObjectIdentifier(extensionState), readCount: extensionState.readCount)
     }
 
     /// Reloads the cached retention settings and validation rule revisions.
     mutating func readReservedKeys() {
-        memory.isOutdated = false
-        memory.readCount += 1
-        guard hasMemory else { return }
+        extensionState.isOutdated = false
+        extensionState.readCount += 1
+        guard supportsChangeHistory else { return }
         var kept: [(prefix: [UInt8], value: Int)] = []
         visit(below: ReservedKeys.history) { prefix, version in
             let text = version.withValue { String(decoding: $0, as: UTF8.self) }
-            let limit = Int(text) ?? limits.keptVersions
+            let limit = Int(text) ?? limits.retainedVersions
             kept.append(
                 (
                     prefix,
                     min(
-                        max(limit, KeptVersions.allowed.lowerBound), KeptVersions.allowed.upperBound
+                        max(limit, RetainedVersions.allowed.lowerBound),
+                        RetainedVersions.allowed.upperBound
                     )
                 ))
         }
         var rules: [(prefix: [UInt8], value: Int64)] = []
         visit(below: ReservedKeys.rules) { rules.append(($0, $1.modRevision)) }
         let prefixes = Set(rules.map(\.prefix))
-        if memory.rules.entries.contains(where: { !prefixes.contains($0.prefix) }) {
-            memory.ruleDeletion = revision
+        if extensionState.ruleRevisions.entries.contains(where: { !prefixes.contains($0.prefix) }) {
+            extensionState.ruleDeletion = revision
         }
-        (memory.keptPrefixes, memory.rules) = (PrefixMap(kept), PrefixMap(rules))
+        (extensionState.retainedPrefixes, extensionState.ruleRevisions) = (
+            PrefixMap(kept), PrefixMap(rules)
+        )
     }
 
     private func visit(below start: [UInt8], _ visit: ([UInt8], VersionStorage) -> Void) {
@@ -69,10 +73,10 @@ extension Store {
     }
 
     /// Returns the unparsed validation rules.
-    public func storedRules() -> StoredRules {
-        var stored = StoredRules(
-            revision: memory.ruleDeletion, allowsExtendedRules: allowsExtendedRules)
-        guard hasMemory else { return stored }
+    public func storedValidationRules() -> StoredValidationRules {
+        var stored = StoredValidationRules(
+            revision: extensionState.ruleDeletion, allowsExtendedRules: allowsExtendedRules)
+        guard supportsChangeHistory else { return stored }
         visit(below: ReservedKeys.rules) { prefix, version in
             stored.rules.append((prefix, version.withValue { [UInt8]($0) }))
             stored.revision = max(stored.revision, version.modRevision)
@@ -84,13 +88,13 @@ extension Store {
     /// the value against. A permission error takes precedence, so that an unauthorized client
     /// learns nothing about the rules.
     func checkRules(
-        of entry: ArraySlice<UInt8>, _ request: PutRequest, _ rights: Rights?
+        of entry: ArraySlice<UInt8>, _ request: PutRequest, _ permissions: EffectivePermissions?
     ) throws(EtcdError) {
-        let known = EntryExtras(decoding: Envelope(again: entry).extras).checkedRules
+        let known = EntryExtras(decoding: Envelope(redecoding: entry).extras).ruleRevision
         do throws(EtcdError) {
             try checkRules(knownAt: known, request)
         } catch {
-            try rights?.check(request, in: leasedKeys.reader)
+            try permissions?.check(request, in: leasedKeys.reader)
             throw error
         }
     }
@@ -98,15 +102,16 @@ extension Store {
     /// Fails if any put in either branch has a newer validation rule than the request was checked
     /// against.
     func checkRules(
-        of entry: ArraySlice<UInt8>, _ request: TxnRequest, _ rights: Rights? = nil
+        of entry: ArraySlice<UInt8>, _ request: TxnRequest,
+        _ permissions: EffectivePermissions? = nil
     ) throws(EtcdError) {
-        let known = EntryExtras(decoding: Envelope(again: entry).extras).checkedRules
+        let known = EntryExtras(decoding: Envelope(redecoding: entry).extras).ruleRevision
         do throws(EtcdError) {
             try request.forEachWrite { write throws(EtcdError) in
                 if case .put(let put) = write { try checkRules(knownAt: known, put) }
             }
         } catch {
-            try rights?.check(request, in: leasedKeys.reader)
+            try permissions?.check(request, in: leasedKeys.reader)
             throw error
         }
     }
@@ -115,7 +120,7 @@ extension Store {
         knownAt revision: Int64, _ request: PutRequest
     ) throws(EtcdError) {
         guard !request.ignoreValue, let change = lastRuleChange(for: request.key),
-            max(change, memory.ruleDeletion) > revision
+            max(change, extensionState.ruleDeletion) > revision
         else { return }
         throw .ruleChanged(for: request.key)
     }
@@ -123,8 +128,10 @@ extension Store {
     /// Returns the revision at which a rule that may apply to a key last changed, or nil if there
     /// is none.
     private func lastRuleChange(for key: ArraySlice<UInt8>) -> Int64? {
-        guard allowsExtendedRules else { return memory.rules.entry(for: key)?.value }
+        guard allowsExtendedRules else {
+            return extensionState.ruleRevisions.entry(for: key)?.value
+        }
         // The longest prefix may hold another key's exact rule, and apply does not read rules.
-        return memory.rules.entries(for: key).lazy.map(\.value).max()
+        return extensionState.ruleRevisions.entries(for: key).lazy.map(\.value).max()
     }
 }

@@ -14,7 +14,7 @@ struct TimeMarks: Sendable {
     /// The clock skew between members that is considered normal.
     private static let toleratedMilliseconds: UInt64 = 10_000
     /// Thinning spaces marks at least their age divided by this number apart.
-    private static let share: UInt64 = 256
+    private static let thinningDivisor: UInt64 = 256
 
     /// Records that the store had `revision` until `time`, in milliseconds since 1970.
     struct Mark: Equatable, Sendable {
@@ -52,7 +52,8 @@ struct TimeMarks: Sendable {
         var kept: [Mark] = []
         for mark in marks.reversed() {
             if let last = kept.last, mark != first,
-                Self.distance(last.time, mark.time) < Self.distance(time, mark.time) / Self.share
+                Self.distance(last.time, mark.time) < Self.distance(time, mark.time)
+                    / Self.thinningDivisor
             {
                 continue
             }
@@ -69,12 +70,12 @@ struct TimeMarks: Sendable {
     /// known.
     func revisions(at time: UInt64, newest: Int64, now: UInt64) -> ClosedRange<Int64>? {
         guard !marks.isEmpty else { return newest...newest }
-        let marks = Self.rising(marks.filter { !Self.isFuture($0, now: now) })
+        let marks = Self.longestIncreasingSubsequence(marks.filter { !Self.isFuture($0, now: now) })
         guard !marks.isEmpty else { return nil }
-        let place = marks.firstIndex { $0.time > time } ?? marks.count
-        guard place > 0 else { return marks[0].revision == 1 ? 1...1 : nil }
-        let next = place < marks.count ? marks[place].revision : newest
-        return min(marks[place - 1].revision + 1, next)...next
+        let index = marks.firstIndex { $0.time > time } ?? marks.count
+        guard index > 0 else { return marks[0].revision == 1 ? 1...1 : nil }
+        let next = index < marks.count ? marks[index].revision : newest
+        return min(marks[index - 1].revision + 1, next)...next
     }
 
     /// Returns whether a wrong clock makes the store's revision at `time` ambiguous.
@@ -83,7 +84,8 @@ struct TimeMarks: Sendable {
     /// such a change has a timestamp on the other side of `time` and its clock may have been the
     /// right one.
     func isAmbiguous(at time: UInt64, now: UInt64) -> Bool {
-        let trusted = Self.rising(marks.filter { !Self.isFuture($0, now: now) })
+        let trusted = Self.longestIncreasingSubsequence(
+            marks.filter { !Self.isFuture($0, now: now) })
         let gap = trusted.firstIndex { $0.time > time } ?? trusted.count
         var passed = 0
         for mark in marks {
@@ -108,25 +110,25 @@ struct TimeMarks: Sendable {
     }
 
     /// Returns the longest subsequence of marks with increasing times.
-    private static func rising(_ marks: [Mark]) -> [Mark] {
+    private static func longestIncreasingSubsequence(_ marks: [Mark]) -> [Mark] {
         // `ends[n]` is the last mark of the subsequence of length n + 1 that ends earliest.
         // `previous` links each mark to its predecessor in its subsequence.
         var ends: [Int] = []
         var previous = [Int](repeating: -1, count: marks.count)
-        for (place, mark) in marks.enumerated() {
+        for (index, mark) in marks.enumerated() {
             var (start, end) = (0, ends.count)
             while start < end {
                 let middle = (start + end) / 2
                 if marks[ends[middle]].time < mark.time { start = middle + 1 } else { end = middle }
             }
-            if start > 0 { previous[place] = ends[start - 1] }
-            if start < ends.count { ends[start] = place } else { ends.append(place) }
+            if start > 0 { previous[index] = ends[start - 1] }
+            if start < ends.count { ends[start] = index } else { ends.append(index) }
         }
         var row: [Mark] = []
-        var place = ends.last ?? -1
-        while place >= 0 {
-            row.append(marks[place])
-            place = previous[place]
+        var index = ends.last ?? -1
+        while index >= 0 {
+            row.append(marks[index])
+            index = previous[index]
         }
         return row.reversed()
     }

@@ -19,7 +19,7 @@ struct WillEffect: Equatable {
 }
 
 extension Store {
-    /// Returns the writes that `carryOutWill` would make if the lease expired now.
+    /// Returns the writes that `executeWill` would make if the lease expired now.
     func effects(of will: LastWill, lease: Int64) -> [WillEffect] {
         func put(_ key: ArraySlice<UInt8>) -> WillEffect {
             WillEffect(kind: current(key) == nil ? .create : .change, key: key)

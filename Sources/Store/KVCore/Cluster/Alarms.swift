@@ -98,7 +98,9 @@ extension Store {
     private static let fullAlarm = Alarm(member: 0, kind: .noSpace)
 
     /// Whether the last write that the quota rejected would be rejected again.
-    public var isFull: Bool { refusedBytes > 0 && logicalBytes + refusedBytes > rules.quotaBytes }
+    public var isFull: Bool {
+        rejectedBytes > 0 && logicalBytes + rejectedBytes > versionRecord.quotaBytes
+    }
 
     mutating func sortAlarms() {
         raisedAlarms.sort { ($0.member, $0.kind.rawValue) < ($1.member, $1.kind.rawValue) }
@@ -121,7 +123,7 @@ extension Store {
                     && (request.kind == nil || request.kind == $0.kind)
             }
             raisedAlarms.removeAll { ended.contains($0) }
-            if ended.contains(Store.fullAlarm) { refusedBytes = 0 }
+            if ended.contains(Store.fullAlarm) { rejectedBytes = 0 }
             // Discard the state hash that the member reported before its repair.
             for alarm in ended where alarm.kind == .corrupt {
                 membership.reports.check.votes.removeAll {
@@ -153,7 +155,7 @@ public enum AlarmResponse {
 
 extension EtcdError {
     /// A resync was requested for a member without a corruption alarm.
-    static let notInDoubt = EtcdError(
+    static let noCorruptionAlarm = EtcdError(
         code: .failedPrecondition,
         message: "martlet: this member has no CORRUPT alarm, so there is nothing to repair"
     )

@@ -103,7 +103,7 @@ struct MemberReports: Equatable, Sendable {
         directories.sort { $0.member < $1.member }
     }
 
-    mutating func forgetAll(but members: [ClusterMember]) {
+    mutating func removeAll(except members: [ClusterMember]) {
         func isGone(_ id: UInt64) -> Bool { !members.contains { $0.id == id } }
         directories.removeAll { isGone($0.member) }
         check.votes.removeAll { isGone($0.member) }

@@ -186,7 +186,7 @@ struct MemberTable: Equatable, Sendable {
             member.role = item.role
             return member
         }
-        reports.forgetAll(but: members)
+        reports.removeAll(except: members)
         // Keep removed IDs forever, even if a record omits some.
         let merged = (removedIDs + record.removedIDs).sorted()
         removedIDs = merged.indices.filter { $0 == 0 || merged[$0] != merged[$0 - 1] }

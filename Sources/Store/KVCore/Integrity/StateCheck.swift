@@ -66,15 +66,15 @@ extension Store {
         if check.index > 0, report.checkIndex == check.index {
             membership.reports.check.note(
                 StateCheck.Vote(member: report.directory.member, hash: report.stateHash))
-            changed = judge(isOver: false)
+            changed = updateCorruptionAlarms(isOver: false)
         }
         guard report.opensCheck else { return changed }
-        if check.index > 0, !check.isExtended, !hasEveryVoterAnswered {
+        if check.index > 0, !check.isExtended, !hasEveryVoterReported {
             // A missing vote may arrive soon and decide the majority.
             membership.reports.check.isExtended = true
             return changed
         }
-        changed += judge(isOver: true)
+        changed += updateCorruptionAlarms(isOver: true)
         membership.reports.check = StateCheck(
             index: appliedIndex, hash: stateHash, revision: revision)
         return changed
@@ -82,7 +82,7 @@ extension Store {
 
     private var voters: [UInt64] { members.filter { $0.role == .voter }.map(\.id) }
 
-    private var hasEveryVoterAnswered: Bool {
+    private var hasEveryVoterReported: Bool {
         let votes = membership.reports.check.votes
         return voters.allSatisfy { voter in votes.contains { $0.member == voter } }
     }
@@ -95,38 +95,38 @@ extension Store {
     /// Raises and clears corruption alarms according to the votes so far.
     ///
     /// - Parameter isOver: Whether the check accepts no more votes.
-    private mutating func judge(isOver: Bool) -> [Alarm] {
-        var doubtful = raisedAlarms.filter { $0.kind == .corrupt }.map(\.member)
+    private mutating func updateCorruptionAlarms(isOver: Bool) -> [Alarm] {
+        var alarmed = raisedAlarms.filter { $0.kind == .corrupt }.map(\.member)
         switch conclusion {
         case .open: return []
         case .majority(let agreeing, let differing):
             // After a cluster-wide alarm, members that have not voted keep the alarm.
-            if doubtful.contains(0) { doubtful = members.map(\.id) }
-            doubtful = doubtful.filter { !agreeing.contains($0) && $0 != 0 }
-            doubtful += differing.filter { !doubtful.contains($0) }
+            if alarmed.contains(0) { alarmed = members.map(\.id) }
+            alarmed = alarmed.filter { !agreeing.contains($0) && $0 != 0 }
+            alarmed += differing.filter { !alarmed.contains($0) }
         case .split:
-            guard isOver, !doubtful.contains(0) else { return [] }
-            doubtful.append(0)
+            guard isOver, !alarmed.contains(0) else { return [] }
+            alarmed.append(0)
         }
         let former = raisedAlarms
         raisedAlarms.removeAll { $0.kind == .corrupt }
-        raisedAlarms += doubtful.map { Alarm(member: $0, kind: .corrupt) }
+        raisedAlarms += alarmed.map { Alarm(member: $0, kind: .corrupt) }
         sortAlarms()
         return raisedAlarms.filter { !former.contains($0) }
             + former.filter { !raisedAlarms.contains($0) }
     }
 
-    /// Corrupts the state hash, for tests. See `Replica.spoilState`.
-    package mutating func spoil() { hasher.combine(UInt64(1)) }
+    /// Corrupts the state hash, for tests. See `Replica.corruptState`.
+    package mutating func corruptStateHash() { hasher.combine(UInt64(1)) }
 
     /// Returns whether a corruption alarm covers a member, which must then reject requests.
-    public func isInDoubt(_ member: UInt64) -> Bool {
+    public func hasCorruptionAlarm(_ member: UInt64) -> Bool {
         raisedAlarms.contains { $0.kind == .corrupt && ($0.member == member || $0.member == 0) }
     }
 
     /// Returns the compared entry and this member's hash there, or nil if there is no check or the
     /// member has already reported that hash. After a resync the hash differs, so it reports again.
-    public func openCheck(of member: UInt64) -> (index: UInt64, hash: UInt64)? {
+    public func pendingStateCheck(of member: UInt64) -> (index: UInt64, hash: UInt64)? {
         let check = membership.reports.check
         guard check.index > 0,
             !check.votes.contains(.init(member: member, hash: check.hash))
@@ -136,7 +136,7 @@ extension Store {
 
     /// Whether the leader should start a check: the revision has changed since the last one, or its
     /// votes are split.
-    public var needsCheck: Bool {
+    public var needsStateCheck: Bool {
         let check = membership.reports.check
         return check.revision != revision || conclusion == .split
     }

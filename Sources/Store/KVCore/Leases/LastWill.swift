@@ -3,7 +3,7 @@ import EtcdWire
 
 /// One key's change in a confirmed commit. It is reverted if its lease expires or is revoked before
 /// confirmation.
-struct ProvisionalChange: Equatable, Sendable {
+struct UnconfirmedChange: Equatable, Sendable {
     /// The key that changed.
     let key: [UInt8]
     /// The revision of the change, or 0 once a later write has changed the key. The change is then
@@ -22,7 +22,7 @@ struct ProvisionalChange: Equatable, Sendable {
 /// The actions that run when a lease expires or is revoked, unless they are cancelled first:
 /// unconfirmed changes are reverted, and then a transaction runs.
 struct LastWill: Equatable, Sendable {
-    var changes: [ProvisionalChange] = []
+    var changes: [UnconfirmedChange] = []
     /// An encoded `TxnRequest`, or nil for none.
     var transaction: [UInt8]?
     /// The author, time and reason of the request that set the will.
@@ -45,7 +45,7 @@ struct EndedWill: Equatable, Sendable {
 
     /// The number of outcomes that a store retains.
     static let limit = 100
-    /// The maximum count and total size of `leftKeys`.
+    /// The maximum count and total size of `skippedKeys`.
     private static let maximumKeys = 20
     private static let maximumKeyBytes = 4 << 10
     /// The maximum length of `failure` in characters, because it may contain keys.
@@ -61,25 +61,25 @@ struct EndedWill: Equatable, Sendable {
     /// The number of keys that were reverted.
     var restoredCount: UInt32 = 0
     /// A sample of the keys that were not reverted because a later write had changed them.
-    var leftKeys: [[UInt8]] = []
-    var leftCount: UInt32 = 0
+    var skippedKeys: [[UInt8]] = []
+    var skippedCount: UInt32 = 0
     /// The error message if the transaction failed.
     var failure = ""
 
     /// Lists a key that was not reverted, unless the list has reached its limits.
-    mutating func nameLeft(_ key: [UInt8]) {
-        let bytes = leftKeys.reduce(key.count) { $0 + $1.count }
-        guard leftKeys.count < Self.maximumKeys, bytes <= Self.maximumKeyBytes else { return }
-        leftKeys.append(key)
+    mutating func addSkippedKey(_ key: [UInt8]) {
+        let bytes = skippedKeys.reduce(key.count) { $0 + $1.count }
+        guard skippedKeys.count < Self.maximumKeys, bytes <= Self.maximumKeyBytes else { return }
+        skippedKeys.append(key)
     }
 }
 
 /// The pending last wills by lease, and the outcomes of recent ones.
-struct WillTable: Sendable {
+struct LastWillTable: Sendable {
     /// The pending wills, sharded by `LeaseShard`.
     private(set) var shards: [[Int64: LastWill]] = Array(repeating: [:], count: LeaseShard.count)
     /// For each key with an unconfirmed change, its lease and its index in that will's changes.
-    private var places: [[UInt8]: (lease: Int64, index: Int)] = [:]
+    private var changeIndex: [[UInt8]: (lease: Int64, index: Int)] = [:]
     /// The recent outcomes, newest last.
     private(set) var ended: [EndedWill] = []
     private(set) var byteCount: UInt64 = 0
@@ -88,9 +88,9 @@ struct WillTable: Sendable {
         get { shards[LeaseShard.of(lease)][lease] }
         set {
             let old = self[lease]
-            for change in old?.changes ?? [] { places[change.key] = nil }
+            for change in old?.changes ?? [] { changeIndex[change.key] = nil }
             for (index, change) in (newValue?.changes ?? []).enumerated() {
-                places[change.key] = (lease, index)
+                changeIndex[change.key] = (lease, index)
             }
             byteCount = byteCount - (old?.logicalBytes ?? 0) + (newValue?.logicalBytes ?? 0)
             shards[LeaseShard.of(lease)][lease] = newValue
@@ -98,15 +98,15 @@ struct WillTable: Sendable {
     }
 
     /// Returns the lease of a key's unconfirmed change, or nil if it has none.
-    func lease(ofChanged key: [UInt8]) -> Int64? { places[key]?.lease }
+    func lease(ofChanged key: [UInt8]) -> Int64? { changeIndex[key]?.lease }
 
     /// The keys with an unconfirmed change, in no particular order.
-    var changedKeys: some Collection<[UInt8]> { places.keys }
+    var changedKeys: some Collection<[UInt8]> { changeIndex.keys }
 
     /// Records a write to a key. Any write other than the unconfirmed change itself prevents that
     /// change from being reverted.
     mutating func noteChange(of key: [UInt8], at revision: Int64) {
-        guard let (lease, index) = places[key],
+        guard let (lease, index) = changeIndex[key],
             self[lease]!.changes[index].revision != revision
         else { return }
         shards[LeaseShard.of(lease)][lease]!.changes[index].revision = 0

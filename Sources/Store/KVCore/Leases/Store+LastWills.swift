@@ -5,84 +5,89 @@ import EtcdWire
 
 extension Store {
     /// The quota used by last wills and unconfirmed changes; 0 if no lease has either.
-    public var lastWillBytes: UInt64 { memory.willBytes }
+    public var lastWillBytes: UInt64 { extensionState.willBytes }
 
     /// Returns the leases of one `LeaseShard` that have a last will or unconfirmed changes, in
     /// ascending order.
     public func leasesWithWills(inShard shard: Int) -> [Int64] {
-        memory.wills.shards[shard].keys.sorted()
+        extensionState.wills.shards[shard].keys.sorted()
     }
 
     /// Runs a confirmed commit: a transaction that is reverted if its lease ends before
     /// confirmation.
-    mutating func applyProvisional(
-        _ request: LeaseTransaction, by entry: ArraySlice<UInt8>, _ rights: Rights?,
+    mutating func applyConfirmedCommit(
+        _ request: LeaseTransaction, by entry: ArraySlice<UInt8>,
+        _ permissions: EffectivePermissions?,
         _ bounds: RangeBounds
     ) throws(EtcdError) -> TxnOutcome {
-        guard hasMemory else { throw .notCapable }
+        guard supportsChangeHistory else { throw .notCapable }
         guard let transaction = request.transaction else { throw .malformedEntry }
-        try Validation.checkApplied(transaction)
-        if let rights { try rights.check(transaction, in: leasedKeys.reader) }
-        try rights?.check(.write, lease: request.lease, in: leasedKeys.reader)
-        try check(rights, will: request.lease)
-        if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
+        try RequestValidation.checkApplied(transaction)
+        if let permissions { try permissions.check(transaction, in: leasedKeys.reader) }
+        try permissions?.check(.write, lease: request.lease, in: leasedKeys.reader)
+        try check(permissions, will: request.lease)
+        if let permissions, appliesIndirectPermissions { try checkIndirect(request, permissions) }
         guard leases[request.lease] != nil else { throw .leaseNotFound }
-        if memory.hasRules { try checkRules(of: entry, transaction) }
+        if extensionState.hasRules { try checkRules(of: entry, transaction) }
         let written = transaction.writtenRanges
-        try checkFree(written)
-        try checkRoom(for: written, untilEndOf: request.lease)
+        try checkNoUnconfirmedChange(written)
+        try checkRevertLimits(for: written, lease: request.lease)
         let before = revision
-        let outcome = try runTxn(transaction, readingAs: rights, bounds)
-        var will = memory.wills[request.lease] ?? LastWill()
+        let outcome = try runTxn(transaction, readingAs: permissions, bounds)
+        var will = extensionState.wills[request.lease] ?? LastWill()
         if will.changes.isEmpty, will.transaction == nil {
-            will.note = ChangeNote(of: Envelope(again: entry))
+            will.note = ChangeNote(of: Envelope(redecoding: entry))
         }
         for number in history.firstNumber(atOrAfter: before + 1)..<history.end {
             let version = history[number].version
             let old = version.previous.flatMap { $0.isTombstone ? nil : $0 }
             will.changes.append(
-                ProvisionalChange(
+                UnconfirmedChange(
                     key: version.withKey { [UInt8]($0) }, revision: version.modRevision,
                     value: old?.withValue { [UInt8]($0) }, lease: old?.lease ?? 0))
         }
         // A transaction that changed nothing needs no confirmation.
-        if !will.changes.isEmpty || will.transaction != nil { memory.wills[request.lease] = will }
+        if !will.changes.isEmpty || will.transaction != nil {
+            extensionState.wills[request.lease] = will
+        }
         return outcome
     }
 
     /// Fails if a key in these ranges already has an unconfirmed change.
-    private func checkFree(_ ranges: [KeyRange]) throws(EtcdError) {
+    private func checkNoUnconfirmedChange(_ ranges: [KeyRange]) throws(EtcdError) {
         // Report the smallest key, so that the error does not depend on the order of a dictionary.
         let candidates: [[UInt8]] =
             ranges.allSatisfy(\.isSingle)
-            ? ranges.map { Array($0.start) }.filter { memory.wills.lease(ofChanged: $0) != nil }
-            : memory.wills.changedKeys.filter { key in
+            ? ranges.map { Array($0.start) }.filter {
+                extensionState.wills.lease(ofChanged: $0) != nil
+            }
+            : extensionState.wills.changedKeys.filter { key in
                 key.withUnsafeBytes { key in ranges.contains { $0.contains(key) } }
             }
         let taken = candidates.min { $0.lexicographicallyPrecedes($1) }
-        if let taken, let owner = memory.wills.lease(ofChanged: taken) {
-            throw .changeIsWaiting(key: taken, lease: owner)
+        if let taken, let owner = extensionState.wills.lease(ofChanged: taken) {
+            throw .unconfirmedChangeExists(key: taken, lease: owner)
         }
     }
 
     /// Fails if the lease would have too many unconfirmed changes, or if their previous values do
     /// not fit into the quota.
-    private mutating func checkRoom(
-        for ranges: [KeyRange], untilEndOf lease: Int64
+    private mutating func checkRevertLimits(
+        for ranges: [KeyRange], lease: Int64
     ) throws(EtcdError) {
-        var (count, bytes) = (memory.wills[lease]?.changes.count ?? 0, UInt64(0))
+        var (count, bytes) = (extensionState.wills[lease]?.changes.count ?? 0, UInt64(0))
         for range in ranges {
             // A single key is counted even if it does not exist yet.
             if range.isSingle { count += 1 }
             reader.visit(range, at: .max) { version in
                 if !range.isSingle { count += 1 }
                 bytes += version.logicalBytes
-                return count <= limits.provisionalChanges
+                return count <= limits.unconfirmedChanges
             }
         }
-        guard count <= limits.provisionalChanges else {
+        guard count <= limits.unconfirmedChanges else {
             Bound.provisionalChanges.reached()
-            throw .tooManyChanges(limit: limits.provisionalChanges)
+            throw .tooManyChanges(limit: limits.unconfirmedChanges)
         }
         if bytes > 0 { try checkQuota(adding: bytes) }
     }
@@ -90,37 +95,38 @@ extension Store {
     /// Sets the transaction of a lease's last will. A request without a transaction cancels the
     /// will, which also confirms its changes.
     mutating func applyWill(
-        _ request: LeaseTransaction, by entry: ArraySlice<UInt8>, _ rights: Rights?
+        _ request: LeaseTransaction, by entry: ArraySlice<UInt8>,
+        _ permissions: EffectivePermissions?
     ) throws(EtcdError) {
-        guard hasMemory else { throw .notCapable }
+        guard supportsChangeHistory else { throw .notCapable }
         if let transaction = request.transaction {
-            try Validation.checkApplied(transaction)
-            if let rights { try rights.check(transaction, in: leasedKeys.reader) }
+            try RequestValidation.checkApplied(transaction)
+            if let permissions { try permissions.check(transaction, in: leasedKeys.reader) }
         }
         // A confirmation does not affect the attached keys, so it needs no permission for them.
         if request.transaction != nil || !appliesIndirectPermissions {
-            try rights?.check(.write, lease: request.lease, in: leasedKeys.reader)
+            try permissions?.check(.write, lease: request.lease, in: leasedKeys.reader)
         }
-        try check(rights, will: request.lease)
-        if let rights, appliesIndirectPermissions { try checkIndirect(request, rights) }
+        try check(permissions, will: request.lease)
+        if let permissions, appliesIndirectPermissions { try checkIndirect(request, permissions) }
         guard leases[request.lease] != nil else { throw .leaseNotFound }
         if let transaction = request.transaction {
-            if memory.hasRules { try checkRules(of: entry, transaction) }
+            if extensionState.hasRules { try checkRules(of: entry, transaction) }
             try checkQuota(adding: UInt64(request.transactionBytes.count))
-            var will = memory.wills[request.lease] ?? LastWill()
+            var will = extensionState.wills[request.lease] ?? LastWill()
             (will.transaction, will.note) =
-                ([UInt8](request.transactionBytes), ChangeNote(of: Envelope(again: entry)))
-            memory.wills[request.lease] = will
+                ([UInt8](request.transactionBytes), ChangeNote(of: Envelope(redecoding: entry)))
+            extensionState.wills[request.lease] = will
         } else {
-            guard let will = memory.wills[request.lease] else { throw .withoutWill }
-            memory.wills[request.lease] = nil
-            let envelope = Envelope(again: entry)
+            guard let will = extensionState.wills[request.lease] else { throw .willNotFound }
+            extensionState.wills[request.lease] = nil
+            let envelope = Envelope(redecoding: entry)
             var note = will.note
             let why = ChangeNote(of: envelope).reason
             if !why.isEmpty {
                 note.reason = Store.reason(String(decoding: why, as: UTF8.self), note)
             }
-            memory.wills.note(
+            extensionState.wills.note(
                 EndedWill(
                     lease: request.lease, note: note, outcome: .cancelled, time: envelope.time,
                     revision: revision))
@@ -129,21 +135,21 @@ extension Store {
 
     /// Fails unless the user may write everything that a lease's last will would write. Revoking
     /// the lease and cancelling the will both determine the values of those keys.
-    func check(_ rights: Rights?, will lease: Int64) throws(EtcdError) {
-        guard let rights, let will = memory.wills[lease] else { return }
-        for change in will.changes where !rights.allow(.write, key: change.key[...]) {
+    func check(_ permissions: EffectivePermissions?, will lease: Int64) throws(EtcdError) {
+        guard let permissions, let will = extensionState.wills[lease] else { return }
+        for change in will.changes where !permissions.allow(.write, key: change.key[...]) {
             throw .permissionDenied
         }
         if let bytes = will.transaction, let transaction = try? TxnRequest(decoding: bytes[...]) {
-            try rights.check(transaction, in: leasedKeys.reader)
+            try permissions.check(transaction, in: leasedKeys.reader)
         }
     }
 
     /// Executes the last will of a lease that an entry has just expired or revoked.
-    mutating func carryOutWill(of lease: Int64, by entry: ArraySlice<UInt8>) {
-        guard let will = memory.wills[lease] else { return }
-        memory.wills[lease] = nil
-        let envelope = Envelope(again: entry)
+    mutating func executeWill(of lease: Int64, by entry: ArraySlice<UInt8>) {
+        guard let will = extensionState.wills[lease] else { return }
+        extensionState.wills[lease] = nil
+        let envelope = Envelope(redecoding: entry)
         var ended = EndedWill(
             lease: lease, note: will.note, outcome: .carriedOut, time: envelope.time, revision: 0)
         // The lease has either expired or been revoked by a client.
@@ -153,14 +159,14 @@ extension Store {
         note.isAutomatic = isExpired && marksAutomaticChanges
         if !will.changes.isEmpty {
             let before = revision
-            for change in will.changes { takeBack(change, &ended) }
+            for change in will.changes { revert(change, &ended) }
             finishRevision()
             // These reasons are stored in the replicated state, so their text must not change.
             let why = isExpired ? Array("not confirmed in time".utf8) : note.reason
             note.reason = Store.reason(
                 "taken back" + (why.isEmpty ? "" : ", \(String(decoding: why, as: UTF8.self))"),
                 will.note)
-            keep(since: before, isPersonal: true, note)
+            recordChanges(since: before, isManual: true, note)
         }
         if let bytes = will.transaction {
             let before = revision
@@ -177,10 +183,10 @@ extension Store {
             }
             note.isAutomatic = marksAutomaticChanges
             note.reason = Store.reason("last will of lease \(leaseText(lease))", will.note)
-            keep(since: before, isPersonal: true, note)
+            recordChanges(since: before, isManual: true, note)
         }
         ended.revision = revision
-        memory.wills.note(ended)
+        extensionState.wills.note(ended)
     }
 
     /// Marks the unconfirmed changes whose keys were written after a revision, so that they are not
@@ -189,7 +195,7 @@ extension Store {
     /// Deleting a key because its lease ended is not such a write: the key would have its old value
     /// again if the change had not attached it.
     mutating func noteOvertakenChanges(since revision: Int64) {
-        guard !memory.wills.changedKeys.isEmpty else { return }
+        guard !extensionState.wills.changedKeys.isEmpty else { return }
         for number in history.firstNumber(atOrAfter: revision + 1)..<history.end {
             let version = history[number].version
             if version.isTombstone, let old = version.previous, old.lease != 0,
@@ -197,7 +203,7 @@ extension Store {
             {
                 continue
             }
-            memory.wills.noteChange(
+            extensionState.wills.noteChange(
                 of: version.withKey { [UInt8]($0) }, at: version.modRevision)
         }
     }
@@ -208,10 +214,10 @@ extension Store {
     }
 
     /// Restores a key's previous value, unless a later write has changed the key.
-    private mutating func takeBack(_ change: ProvisionalChange, _ ended: inout EndedWill) {
+    private mutating func revert(_ change: UnconfirmedChange, _ ended: inout EndedWill) {
         guard change.revision != 0 else {
-            ended.leftCount += 1
-            ended.nameLeft(change.key)
+            ended.skippedCount += 1
+            ended.addSkippedKey(change.key)
             return
         }
         ended.restoredCount += 1

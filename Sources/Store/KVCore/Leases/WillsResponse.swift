@@ -7,24 +7,28 @@ extension Store {
         _ request: WillsRequest, header: ResponseHeader, for principal: Principal?,
         within bounds: RangeBounds
     ) throws(EtcdError) -> PreparedResponse {
-        let encoder = WillEncoder(rights: try rights(of: principal), leases: leases)
+        let encoder = WillEncoder(permissions: try permissions(of: principal), leases: leases)
         guard request.lease == 0 else {
             var out: [UInt8] = []
             header.appendField(to: &out)
-            if let will = memory.wills[request.lease], encoder.mayShow(will, leasedKeys.reader) {
+            if let will = extensionState.wills[request.lease],
+                encoder.mayShow(will, leasedKeys.reader)
+            {
                 encoder.append(
                     will, lease: request.lease, effects(of: will, lease: request.lease), to: &out)
             }
             return .message(out)
         }
         // Do not capture the whole table: the next write would have to copy its shared key index.
-        let (shards, ended) = (memory.wills.shards, memory.wills.ended)
-        let visits: Int = shards.reduce(memory.wills.changedKeys.count) { $0 + $1.count }
-        let isSmall: Bool = visits <= bounds.visits && memory.wills.byteCount <= bounds.bytes
+        let (shards, ended) = (extensionState.wills.shards, extensionState.wills.ended)
+        let visits: Int = shards.reduce(extensionState.wills.changedKeys.count) { $0 + $1.count }
+        let isSmall: Bool =
+            visits <= bounds.visits && extensionState.wills.byteCount <= bounds.bytes
         return try prepare(isSmall: isSmall) { leasedKeys in
             var out: [UInt8] = []
             header.appendField(to: &out)
-            for (lease, will) in WillTable.sorted(shards) where encoder.mayShow(will, leasedKeys) {
+            for (lease, will) in LastWillTable.sorted(shards)
+            where encoder.mayShow(will, leasedKeys) {
                 encoder.append(will, lease: lease, [], to: &out)
             }
             for will in ended where encoder.mayShow(will) { encoder.append(will, to: &out) }
@@ -38,28 +42,29 @@ private struct WillEncoder: Sendable {
     /// The maximum number of keys listed for a pending will.
     private static let namedKeys: Int = 20
 
-    private let rights: Rights?
+    private let permissions: EffectivePermissions?
     private let filter: StagedValueFilter?
     private let leases: LeaseTable
 
-    init(rights: Rights?, leases: LeaseTable) {
-        self.rights = rights
+    init(permissions: EffectivePermissions?, leases: LeaseTable) {
+        self.permissions = permissions
         self.leases = leases
-        filter = StagedValueFilter(rights, .everything)
+        filter = StagedValueFilter(permissions, .everything)
     }
 
     /// Returns whether the user may read the will's unconfirmed changes and run its transaction.
     func mayShow(_ will: LastWill, _ leasedKeys: TreeView<LeaseOrder>) -> Bool {
-        guard let rights else { return true }
+        guard let permissions else { return true }
         let mayRead: Bool = will.changes.allSatisfy {
-            rights.allow(.read, key: $0.key[...]) && filter?.hides(key: $0.key) != true
+            permissions.allow(.read, key: $0.key[...]) && filter?.hides(key: $0.key) != true
         }
         guard mayRead, let transaction = will.transaction else { return mayRead }
-        return (try? rights.check(TxnRequest(decoding: transaction[...]), in: leasedKeys)) != nil
+        return (try? permissions.check(TxnRequest(decoding: transaction[...]), in: leasedKeys))
+            != nil
     }
 
     func mayShow(_ will: EndedWill) -> Bool {
-        rights.map { $0.isRoot || $0.name == will.note.user } ?? true
+        permissions.map { $0.isRoot || $0.name == will.note.user } ?? true
     }
 
     func append(_ will: LastWill, lease: Int64, _ effects: [WillEffect], to out: inout [UInt8]) {
@@ -93,8 +98,8 @@ private struct WillEncoder: Sendable {
         WireWriter.appendUInt64(4, will.time, to: &out)
         WireWriter.appendInt64(5, will.revision, to: &out)
         WireWriter.appendInt64(6, Int64(will.restoredCount), to: &out)
-        for key in will.leftKeys { WireWriter.appendPresentBytes(7, key[...], to: &out) }
-        WireWriter.appendInt64(8, Int64(will.leftCount), to: &out)
+        for key in will.skippedKeys { WireWriter.appendPresentBytes(7, key[...], to: &out) }
+        WireWriter.appendInt64(8, Int64(will.skippedCount), to: &out)
         WireWriter.appendString(9, will.failure, to: &out)
         WireWriter.endMessage(message, to: &out)
     }

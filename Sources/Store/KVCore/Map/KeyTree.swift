@@ -28,7 +28,7 @@ struct TreePosition {
     /// `commonKeyBytes` is nil. Positions that share the prefix and have different heads sort as
     /// their heads do.
     @inline(__always)
-    func head(behind commonKeyBytes: Int?) -> UInt64 {
+    func head(after commonKeyBytes: Int?) -> UInt64 {
         guard let commonKeyBytes else { return UInt64(bitPattern: lead) ^ 1 << 63 }
         return bigEndianWord(of: bytes, at: commonKeyBytes)
     }

@@ -51,12 +51,12 @@ final class LeafNode: TreeNode {
         // One allocation holds tags, slots and stamps. The tags fill one cache line.
         let capacity = LeafNode.capacity
         let stampsOffset = capacity + capacity * MemoryLayout<Unmanaged<VersionStorage>>.stride
-        let room = UnsafeMutableRawPointer.allocate(
+        let buffer = UnsafeMutableRawPointer.allocate(
             byteCount: stampsOffset + capacity * MemoryLayout<ExistenceStamp>.stride,
             alignment: LeafNode.cacheLineBytes)
-        tags = room.initializeMemory(as: UInt8.self, repeating: 0, count: capacity)
-        slots = (room + capacity).bindMemory(to: Unmanaged.self, capacity: capacity)
-        (room + stampsOffset).bindMemory(to: ExistenceStamp.self, capacity: capacity)
+        tags = buffer.initializeMemory(as: UInt8.self, repeating: 0, count: capacity)
+        slots = (buffer + capacity).bindMemory(to: Unmanaged.self, capacity: capacity)
+        (buffer + stampsOffset).bindMemory(to: ExistenceStamp.self, capacity: capacity)
         super.init(epoch: epoch)
     }
 
@@ -241,8 +241,8 @@ final class Separator: ManagedBuffer<SeparatorHeader, UInt8> {
     }
 
     /// The head of this separator, see `InnerNode.heads`.
-    func head(behind commonKeyBytes: Int?) -> UInt64 {
-        withParts { TreePosition(lead: $0, bytes: $1).head(behind: commonKeyBytes) }
+    func head(after commonKeyBytes: Int?) -> UInt64 {
+        withParts { TreePosition(lead: $0, bytes: $1).head(after: commonKeyBytes) }
     }
 
     /// Compares `position` with this separator; the result is negative if the position is below it.
@@ -348,7 +348,7 @@ final class InnerNode: TreeNode {
         children[index + 1] = Unmanaged.passRetained(child)
         separators[index] = Unmanaged.passRetained(separator)
         count += 1
-        noteHeads()
+        updateHeads()
     }
 
     /// Replaces child `index`.
@@ -366,7 +366,7 @@ final class InnerNode: TreeNode {
         (children + index).update(from: children + index + 1, count: count - index - 1)
         (separators + index - 1).update(from: separators + index, count: count - index - 1)
         count -= 1
-        noteHeads()
+        updateHeads()
     }
 
     /// Moves the children from `index` > 0 on into an empty node, and returns the separator that
@@ -377,8 +377,8 @@ final class InnerNode: TreeNode {
         other.separators.update(from: separators + index, count: count - index - 1)
         other.count = count - index
         count = index
-        noteHeads()
-        other.noteHeads()
+        updateHeads()
+        other.updateHeads()
         return separators[index - 1].takeRetainedValue()
     }
 
@@ -391,11 +391,11 @@ final class InnerNode: TreeNode {
         adjustLiveCount(by: other.liveCount, at: other.existenceRevision)
         count += other.count
         other.count = 0
-        noteHeads()
+        updateHeads()
     }
 
     /// Recomputes the heads of all separators, because their common prefix may have changed.
-    private func noteHeads() {
+    private func updateHeads() {
         let separators = UnsafeBufferPointer(start: separators, count: count - 1)
         guard let first = separators.first, let last = separators.last else { return }
         // The separators are sorted, so all share the common prefix of the first and the last.
@@ -403,7 +403,7 @@ final class InnerNode: TreeNode {
             last._withUnsafeGuaranteedRef { first.commonKeyBytes(with: $0) }
         }
         for (index, separator) in separators.enumerated() {
-            heads[index] = separator._withUnsafeGuaranteedRef { $0.head(behind: commonKeyBytes) }
+            heads[index] = separator._withUnsafeGuaranteedRef { $0.head(after: commonKeyBytes) }
         }
     }
 
@@ -421,7 +421,7 @@ final class InnerNode: TreeNode {
             }
             if order != 0 { return order < 0 ? low : high }
         }
-        let head = position.head(behind: commonKeyBytes)
+        let head = position.head(after: commonKeyBytes)
         while low < high {
             let middle = (low + high) / 2
             let isBelow =

@@ -57,10 +57,10 @@ final class VersionStorage: ManagedBuffer<VersionHeader, UInt8> {
             createRevision: createRevision, modRevision: modRevision, version: version,
             lease: lease, subRevision: subRevision, previous: previous,
             keyLength: key.count, valueLength: value.count
-        ) { room in
+        ) { buffer in
             // The buffer is exactly as long as key and value, and neither can overlap a new
             // allocation.
-            if let base = room.baseAddress {
+            if let base = buffer.baseAddress {
                 if let bytes = key.baseAddress {
                     base.copyMemory(from: bytes, byteCount: key.count)
                 }

@@ -44,20 +44,20 @@ public struct StoreView: Sendable {
     /// The time of the newest entry in the view that has one.
     let appliedTime: UInt64
     /// The cluster version and quota when the view was taken.
-    let rules: ClusterRules
+    let versionRecord: ClusterVersionRecord
     /// The cluster version when the view was taken.
-    package var clusterVersion: UInt32 { rules.version }
+    package var clusterVersion: UInt32 { versionRecord.clusterVersion }
     /// The users and roles when the view was taken.
     public var auth: AuthState { authBox.value }
     var authBox: Boxed<AuthState>
     let raisedAlarms: [Alarm]
-    let refusedBytes: UInt64
+    let rejectedBytes: UInt64
     /// The store's rolling hash when the view was taken.
     public let stateHash: UInt64
     /// The members when the view was taken, in ascending order of ID.
     public var members: [ClusterMember] { membership.members }
 
-    let memory: MemoryView
+    let extensionState: ExtensionStateView
     let tree: TreeView<KeyOrder>
     let leases: LeaseTable
     let membership: MemberTable
@@ -77,7 +77,7 @@ public struct StoreView: Sendable {
 
     /// Executes a range request on the view.
     public func range(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
-        try Validation.check(request)
+        try RequestValidation.check(request)
         // Keep the view alive until the reads finish; it could otherwise be released before them.
         defer { withExtendedLifetime(lifetime) {} }
         return try reader.range(request)
@@ -100,12 +100,13 @@ extension Store {
         viewFloors.append(floor)
         return StoreView(
             revision: revision, compactedRevision: compactedRevision, appliedIndex: appliedIndex,
-            appliedTerm: appliedTerm, appliedTime: appliedTime, rules: rules,
-            authBox: authBox, raisedAlarms: raisedAlarms, refusedBytes: refusedBytes,
+            appliedTerm: appliedTerm, appliedTime: appliedTime, versionRecord: versionRecord,
+            authBox: authBox, raisedAlarms: raisedAlarms, rejectedBytes: rejectedBytes,
             stateHash: stateHash,
-            memory: MemoryView(
-                kept: memory.kept.takeView(), wills: memory.wills, times: memory.times,
-                deletions: memory.deletions, ruleDeletion: memory.ruleDeletion),
+            extensionState: ExtensionStateView(
+                changeHistory: extensionState.changeHistory.takeView(), wills: extensionState.wills,
+                times: extensionState.times,
+                deletions: extensionState.deletions, ruleDeletion: extensionState.ruleDeletion),
             tree: tree.takeView(), leases: leases, membership: membership,
             lifetime: ViewLifetime(floor))
     }

@@ -74,7 +74,7 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
     }
 
     /// The prefetch distance of a scan, in versions. Distances of 2 and 8 are no faster.
-    private static var versionsAhead: Int { 4 }
+    private static var prefetchDistance: Int { 4 }
 
     private func scan(
         _ node: TreeNode, isLeaf: Bool, from position: TreePosition?, _ deletedBy: Int64,
@@ -85,8 +85,8 @@ struct TreeView<Order: TreeOrder>: @unchecked Sendable {
             let leaf = unsafeDowncast(node, to: LeafNode.self)
             var index = position.map { TreeView.search(leaf, $0).index } ?? 0
             while index < leaf.count {
-                if index + Self.versionsAhead < leaf.count {
-                    leaf.slots[index + Self.versionsAhead].prefetch()
+                if index + Self.prefetchDistance < leaf.count {
+                    leaf.slots[index + Self.prefetchDistance].prefetch()
                 }
                 // The leaf retains the version, and `visit` cannot mutate a tree that is being
                 // read.

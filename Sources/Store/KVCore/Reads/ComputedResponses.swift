@@ -55,12 +55,12 @@ extension Store {
         header: ResponseHeader, by principal: Principal?, within bounds: RangeBounds,
         expiry: @escaping @Sendable (LeaseInfo) -> UInt64
     ) throws(EtcdError) -> PreparedResponse {
-        let rights = try self.rights(of: principal).flatMap { $0.isRoot ? nil : $0 }
+        let permissions = try self.permissions(of: principal).flatMap { $0.isRoot ? nil : $0 }
         return try prepare(isSmall: leases.count <= bounds.visits) {
             [leases] leasedKeys throws(EtcdError) in
             let all = leases.sorted()
-            if let rights {
-                for lease in all { try rights.check(.read, lease: lease.id, in: leasedKeys) }
+            if let permissions {
+                for lease in all { try permissions.check(.read, lease: lease.id, in: leasedKeys) }
             }
             var message: [UInt8] = []
             LeaseLeasesResponse.append(header, to: &message)

@@ -47,7 +47,7 @@ public struct LargeRange: Sendable {
     private var more = false
     private var byteCount = 0
     /// The number of key-values encoded so far.
-    private var given = 0
+    private var encodedCount = 0
     /// For an order other than key order: the key-values collected so far, and after sorting those
     /// of the response.
     private var sorted: [KeyVersion] = []
@@ -217,7 +217,7 @@ public struct LargeRange: Sendable {
 
     private mutating func encode(on view: StoreView?, visits: Int, bytes: Int) -> Step {
         var out = beginBytes(bytes)
-        var given = given
+        var given = encodedCount
         let selected = selected
         if given < selected {
             let next = visit(
@@ -229,16 +229,16 @@ public struct LargeRange: Sendable {
             }
             if let next { rest.start = next[...] }
         }
-        self.given = given
+        self.encodedCount = given
         return endBytes(out)
     }
 
     private mutating func encodeSorted(bytes: Int) -> Step {
         var out = beginBytes(bytes)
-        let first = given
-        while given < selected, out.count < bytes || given == first {
-            sorted[given].storage.appendKeyValue(2, keysOnly: keysOnly, to: &out)
-            given += 1
+        let first = encodedCount
+        while encodedCount < selected, out.count < bytes || encodedCount == first {
+            sorted[encodedCount].storage.appendKeyValue(2, keysOnly: keysOnly, to: &out)
+            encodedCount += 1
         }
         return endBytes(out)
     }
@@ -261,7 +261,7 @@ public struct LargeRange: Sendable {
 
     private mutating func endBytes(_ bytes: consuming [UInt8]) -> Step {
         var out = bytes
-        if given == selected {
+        if encodedCount == selected {
             if !isDeletion { RangeResponse.appendTail(more: more, count: count, to: &out) }
             phase = .finished
             sorted = []

@@ -25,7 +25,7 @@ struct RangeReader {
         }
     }
 
-    /// Executes a request that has passed `Validation.check`.
+    /// Executes a request that has passed `RequestValidation.check`.
     func range(_ request: RangeRequest) throws(EtcdError) -> RangeOutcome {
         guard let outcome = try range(request, within: .unbounded) else {
             preconditionFailure("a range exceeded its bounds although none were set")
@@ -33,7 +33,7 @@ struct RangeReader {
         return outcome
     }
 
-    /// Executes a request that has passed `Validation.check`, or returns nil if that would exceed
+    /// Executes a request that has passed `RequestValidation.check`, or returns nil if that would exceed
     /// `bounds`.
     func range(
         _ request: RangeRequest, within bounds: RangeBounds, _ filter: StagedValueFilter? = nil

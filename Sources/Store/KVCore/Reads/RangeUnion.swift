@@ -8,9 +8,9 @@ struct RangeUnion: Sendable {
         case never
 
         /// Returns whether this end is after the key.
-        func isBehind(_ key: ArraySlice<UInt8>) -> Bool { key.withUnsafeBytes { isBehind($0) } }
+        func isAfter(_ key: ArraySlice<UInt8>) -> Bool { key.withUnsafeBytes { isAfter($0) } }
 
-        func isBehind(_ key: UnsafeRawBufferPointer) -> Bool {
+        func isAfter(_ key: UnsafeRawBufferPointer) -> Bool {
             switch self {
             case .before(let end): end.withUnsafeBytes { compareBytes(key, $0) } < 0
             case .never: true
@@ -66,14 +66,14 @@ struct RangeUnion: Sendable {
     /// Returns the end of the piece that contains this key, or nil if none does.
     func end(from key: ArraySlice<UInt8>) -> End? {
         let low = key.withUnsafeBytes(countOfPieces)
-        guard low > 0, pieces[low - 1].end.isBehind(key) else { return nil }
+        guard low > 0, pieces[low - 1].end.isAfter(key) else { return nil }
         return pieces[low - 1].end
     }
 
     /// The smallest key of the union that is not below this one.
     func first(from key: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         let low = key.withUnsafeBytes(countOfPieces)
-        if low > 0, pieces[low - 1].end.isBehind(key) { return key }
+        if low > 0, pieces[low - 1].end.isAfter(key) { return key }
         return low < pieces.count ? pieces[low].start : nil
     }
 
@@ -95,7 +95,7 @@ struct RangeUnion: Sendable {
 
     func contains(_ key: UnsafeRawBufferPointer) -> Bool {
         let low = countOfPieces(startingAtOrBefore: key)
-        return low > 0 && pieces[low - 1].end.isBehind(key)
+        return low > 0 && pieces[low - 1].end.isAfter(key)
     }
 
     /// The disjoint ranges that it consists of, ascending.
@@ -114,7 +114,7 @@ struct RangeUnion: Sendable {
         while let a = left.first, let b = right.first {
             let start = compareBytes(a.start, b.start) < 0 ? b.start : a.start
             let end = a.end.reaches(b.end) ? right.removeFirst().end : left.removeFirst().end
-            if end.isBehind(start) { common.pieces.append(Piece(start: start, end: end)) }
+            if end.isAfter(start) { common.pieces.append(Piece(start: start, end: end)) }
         }
         return common
     }

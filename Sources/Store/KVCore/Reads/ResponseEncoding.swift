@@ -50,8 +50,8 @@ extension Store {
     public func encodePoint(
         _ request: RangeRequest, header: ResponseHeader
     ) throws(EtcdError) -> [UInt8]? {
-        guard request.asksForOneKeyNow else { return nil }
-        try Validation.check(request)
+        guard request.isPointRead else { return nil }
+        try RequestValidation.check(request)
         var header = header
         header.revision = revision
         return request.key.withUnsafeBytes { key in
@@ -71,7 +71,7 @@ extension Store {
 
 extension RangeRequest {
     /// Whether this reads one key at the current revision, with no relevant option but `keysOnly`.
-    fileprivate var asksForOneKeyNow: Bool {
+    fileprivate var isPointRead: Bool {
         rangeEnd.isEmpty && revision <= 0 && !countOnly && minModRevision == 0
             && maxModRevision == 0 && minCreateRevision == 0 && maxCreateRevision == 0
     }
@@ -162,8 +162,8 @@ extension ApplyResult {
         header.revision = revision
         switch outcome {
         case .failure(let error): return .failed(error)
-        case .nothing, .leaseCheckpoint, .leaseExpiry, .leaseExpiryVoid, .configuration,
-            .memberAttributes, .memberReport, .clusterVersion, .forgotten:
+        case .noop, .leaseCheckpoint, .leaseExpiry, .leaseExpiryVoid, .configuration,
+            .memberAttributes, .memberReport, .clusterVersion, .historyExpired:
             return .noResponse
         case .put(let put): put.append(header, to: &out)
         case .deleteRange(let deletion): deletion.append(header, to: &out)

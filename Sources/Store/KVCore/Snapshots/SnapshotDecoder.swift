@@ -22,10 +22,10 @@ public struct SnapshotDecoder: ~Copyable {
     private enum Stage: UInt8 {
         case header
         case members
-        case rules
+        case cluster
         case users
-        case memory
-        case kept
+        case metadata
+        case history
         case leases
         case versions
         case finished
@@ -39,9 +39,9 @@ public struct SnapshotDecoder: ~Copyable {
     private var header = Header()
     private var version = SnapshotFormat.firstVersion
     private var membership = MemberTable()
-    private var rules: Rules?
+    private var cluster: ClusterBlock?
     private var auth = AuthState()
-    private var memory = LoadedMemory()
+    private var extensionState = LoadedExtensionState()
     private var leases = LeaseTable()
     private var lastLease: LeaseInfo?
     private var loader = VersionLoader()
@@ -54,10 +54,10 @@ public struct SnapshotDecoder: ~Copyable {
         var stateHash: UInt64 = 0
     }
 
-    private struct Rules {
+    private struct ClusterBlock {
         var appliedTime: UInt64
-        var common: ClusterRules
-        var refusedBytes: UInt64
+        var versionRecord: ClusterVersionRecord
+        var rejectedBytes: UInt64
         var alarms: [Alarm]
         var reports: MemberReports
     }
@@ -112,44 +112,46 @@ public struct SnapshotDecoder: ~Copyable {
         case (.members, .members):
             membership = try SnapshotDecoder.parse(payload, SnapshotDecoder.decodeMembers)
             try checkMembers()
-            stage = version >= SnapshotFormat.versionWithRules ? .rules : .leases
-        case (.rules, .rules):
-            let rules = try SnapshotDecoder.parse(payload, SnapshotDecoder.decodeRules)
-            guard rules.common.version <= ClusterRules.newestVersion else {
-                throw .unknownRules(rules.common.version)
+            stage = version >= SnapshotFormat.versionWithClusterBlock ? .cluster : .leases
+        case (.cluster, .cluster):
+            let rules = try SnapshotDecoder.parse(payload, SnapshotDecoder.decodeClusterBlock)
+            guard rules.versionRecord.clusterVersion <= ClusterVersionRecord.newestVersion else {
+                throw .unknownRules(rules.versionRecord.clusterVersion)
             }
-            guard version == SnapshotFormat.version(under: rules.common) else {
+            guard version == SnapshotFormat.version(under: rules.versionRecord) else {
                 throw .invalid("the cluster version does not match the snapshot's format version")
             }
-            self.rules = rules
+            self.cluster = rules
             stage = version >= SnapshotFormat.versionWithUsers ? .users : .leases
         case (.users, .users):
             auth = try SnapshotDecoder.parse(payload) { reader throws(MalformedBytes) in
                 try AuthState(&reader)
             }
-            stage = version >= SnapshotFormat.versionWithMemory ? .memory : .leases
-        case (.memory, .memory):
-            memory = try SnapshotDecoder.parse(payload) { reader throws(MalformedBytes) in
-                try LoadedMemory(&reader)
+            stage = version >= SnapshotFormat.versionWithChangeHistory ? .metadata : .leases
+        case (.metadata, .metadata):
+            extensionState = try SnapshotDecoder.parse(payload) { reader throws(MalformedBytes) in
+                try LoadedExtensionState(&reader)
             }
-            stage = .kept
-        case (.kept, .wills):
-            guard memory.kept.count == 0 else { throw .invalid("block out of order") }
+            stage = .history
+        case (.history, .wills):
+            guard extensionState.changeHistory.count == 0 else {
+                throw .invalid("block out of order")
+            }
             try SnapshotDecoder.parse(payload) { reader throws(MalformedBytes) in
-                try memory.loadWills(&reader)
+                try extensionState.loadWills(&reader)
             }
-        case (.kept, .kept):
+        case (.history, .history):
             try SnapshotDecoder.parse(payload) {
                 [revision = header.revision] reader throws(MalformedBytes) in
-                try memory.loadKept(&reader, upTo: revision)
+                try extensionState.loadChangeRecords(&reader, upTo: revision)
             }
-        case (.kept, .leases), (.leases, .leases):
+        case (.history, .leases), (.leases, .leases):
             stage = .leases
             try decodeLeases(payload)
-        case (.kept, .versions), (.leases, .versions), (.versions, .versions):
+        case (.history, .versions), (.leases, .versions), (.versions, .versions):
             stage = .versions
             try loader.load(payload)
-        case (.kept, .end), (.leases, .end), (.versions, .end):
+        case (.history, .end), (.leases, .end), (.versions, .end):
             try decodeEnd(payload)
             stage = .finished
         case (_, _):
@@ -169,12 +171,12 @@ public struct SnapshotDecoder: ~Copyable {
         store.appliedIndex = header.appliedIndex
         store.appliedTerm = header.appliedTerm
         store.hasher = RollingHash(header.stateHash)
-        if let rules {
-            store.appliedTime = rules.appliedTime
-            store.rules = rules.common
-            store.refusedBytes = rules.refusedBytes
-            store.raisedAlarms = rules.alarms
-            membership.reports = rules.reports
+        if let cluster {
+            store.appliedTime = cluster.appliedTime
+            store.versionRecord = cluster.versionRecord
+            store.rejectedBytes = cluster.rejectedBytes
+            store.raisedAlarms = cluster.alarms
+            membership.reports = cluster.reports
         }
         store.authBox = Boxed(auth)
         store.leases = leases
@@ -184,14 +186,14 @@ public struct SnapshotDecoder: ~Copyable {
         store.history = result.history
         store.versionBytes = result.versionBytes
         do throws(MalformedBytes) {
-            try memory.finishWill()
+            try extensionState.finishWill()
         } catch {
             throw .invalid(error.reason)
         }
-        guard memory.wills.shards.joined().allSatisfy({ leases[$0.key] != nil }) else {
+        guard extensionState.wills.shards.joined().allSatisfy({ leases[$0.key] != nil }) else {
             throw .invalid("the lease of a last will does not exist")
         }
-        memory.give(to: store.memory)
+        extensionState.install(in: store.extensionState)
         store.readReservedKeys()
         return store
     }
@@ -212,7 +214,8 @@ public struct SnapshotDecoder: ~Copyable {
     private mutating func decodeHeader(_ payload: ArraySlice<UInt8>) throws(SnapshotError) {
         let version = payload.prefix(4).reversed().reduce(0) { $0 << 8 | UInt32($1) }
         guard
-            (SnapshotFormat.firstVersion...SnapshotFormat.versionWithMemory).contains(version)
+            (SnapshotFormat.firstVersion...SnapshotFormat.versionWithChangeHistory).contains(
+                version)
         else { throw .unknownFormatVersion(version) }
         self.version = version
         let header = try SnapshotDecoder.parse(payload.dropFirst(4)) {
@@ -264,11 +267,14 @@ public struct SnapshotDecoder: ~Copyable {
         return MemberTable(members: members, removedIDs: removed)
     }
 
-    private static func decodeRules(_ reader: inout ByteReader) throws(MalformedBytes) -> Rules {
-        Rules(
+    private static func decodeClusterBlock(_ reader: inout ByteReader) throws(MalformedBytes)
+        -> ClusterBlock
+    {
+        ClusterBlock(
             appliedTime: try reader.integer(),
-            common: ClusterRules(version: try reader.integer(), quotaBytes: try reader.integer()),
-            refusedBytes: try reader.integer(),
+            versionRecord: ClusterVersionRecord(
+                clusterVersion: try reader.integer(), quotaBytes: try reader.integer()),
+            rejectedBytes: try reader.integer(),
             alarms: try reader.list(elementBytes: 9) { reader throws(MalformedBytes) in
                 let member = try reader.integer(UInt64.self)
                 guard let kind = Alarm.Kind(rawValue: try reader.integer()) else {

@@ -9,11 +9,11 @@ public struct SnapshotEncoder: ~Copyable {
     private enum Stage {
         case header
         case members
-        case rules
+        case cluster
         case users
-        case memory
+        case metadata
         case wills(LastWillEncoder)
-        case kept(after: [UInt8]?)
+        case history(after: [UInt8]?)
         case leases(next: Int)
         case versions
         case end
@@ -33,10 +33,10 @@ public struct SnapshotEncoder: ~Copyable {
     private var pending: KeyVersion?
 
     /// Creates an encoder that retains the view.
-    public init(_ view: StoreView, blockBytes: Int = Portions().snapshotBlockBytes) {
+    public init(_ view: StoreView, blockBytes: Int = WorkLimits().snapshotBlockBytes) {
         self.blockBytes = blockBytes
         self.view = view
-        version = SnapshotFormat.version(under: view.rules)
+        version = SnapshotFormat.version(under: view.versionRecord)
         leases = view.leases.sorted()
     }
 
@@ -63,35 +63,39 @@ public struct SnapshotEncoder: ~Copyable {
         case .members:
             out.appendBlockHead(.members)
             out.append(view.membership)
-            stage = version >= SnapshotFormat.versionWithRules ? .rules : .leases(next: 0)
-        case .rules:
-            out.appendBlockHead(.rules)
-            out.appendRules(view)
+            stage = version >= SnapshotFormat.versionWithClusterBlock ? .cluster : .leases(next: 0)
+        case .cluster:
+            out.appendBlockHead(.cluster)
+            out.appendClusterBlock(view)
             stage = version >= SnapshotFormat.versionWithUsers ? .users : .leases(next: 0)
         case .users:
             out.appendBlockHead(.users)
             view.auth.append(to: &out)
-            stage = version >= SnapshotFormat.versionWithMemory ? .memory : .leases(next: 0)
-        case .memory:
-            out.appendBlockHead(.memory)
-            view.memory.append(to: &out)
-            stage = .wills(LastWillEncoder(view.memory.wills))
+            stage =
+                version >= SnapshotFormat.versionWithChangeHistory ? .metadata : .leases(next: 0)
+        case .metadata:
+            out.appendBlockHead(.metadata)
+            view.extensionState.append(to: &out)
+            stage = .wills(LastWillEncoder(view.extensionState.wills))
         case .wills(var wills):
             out.appendBlockHead(.wills)
             guard wills.append(to: &out, blockBytes) else {
                 out.removeLast(out.count - start)
-                stage = .kept(after: nil)
+                stage = .history(after: nil)
                 return appendBlock(to: &out)
             }
             stage = .wills(wills)
-        case .kept(let last):
-            out.appendBlockHead(.kept)
-            guard let next = view.memory.kept.append(to: &out, after: last, blockBytes) else {
+        case .history(let last):
+            out.appendBlockHead(.history)
+            guard
+                let next = view.extensionState.changeHistory.append(
+                    to: &out, after: last, blockBytes)
+            else {
                 out.removeLast(out.count - start)
                 stage = .leases(next: 0)
                 return appendBlock(to: &out)
             }
-            stage = .kept(after: next)
+            stage = .history(after: next)
         case .leases(let next):
             guard next < leases.count else {
                 stage = .versions
@@ -147,7 +151,7 @@ public struct SnapshotEncoder: ~Copyable {
     private mutating func hasMoreVersions() -> Bool {
         if pending != nil { return true }
         var found: KeyVersion?
-        scanOn { head in
+        scanRemainingKeys { head in
             guard view.reader.isRetained(head) else { return true }
             found = KeyVersion(head)
             return false
@@ -156,7 +160,7 @@ public struct SnapshotEncoder: ~Copyable {
     }
 
     /// Visits the newest version of each key after the last one encoded.
-    private func scanOn(_ visit: (VersionStorage) -> Bool) {
+    private func scanRemainingKeys(_ visit: (VersionStorage) -> Bool) {
         guard let last = lastKey?.storage else {
             view.tree.scan(.everything, visit: visit)
             return
@@ -179,7 +183,7 @@ public struct SnapshotEncoder: ~Copyable {
         if rest == nil {
             var last: Unmanaged<VersionStorage>?
             var found: UInt64 = 0
-            scanOn { head in
+            scanRemainingKeys { head in
                 guard out.count < limit else { return false }
                 guard view.reader.isRetained(head) else { return true }
                 found += 1
@@ -206,7 +210,7 @@ public struct SnapshotEncoder: ~Copyable {
         var candidate: Unmanaged<VersionStorage>? = .passUnretained(head)
         while let current = candidate {
             // The view retains every visited version. Retaining them here would write to each one.
-            let hasRoom = current._withUnsafeGuaranteedRef { version in
+            let fitsBlock = current._withUnsafeGuaranteedRef { version in
                 // Prefetch the older version while this one is written.
                 let older =
                     version.modRevision > compactedRevision ? version.unretainedPrevious : nil
@@ -220,7 +224,7 @@ public struct SnapshotEncoder: ~Copyable {
                 candidate = older
                 return true
             }
-            if !hasRoom { return KeyVersion(current.takeUnretainedValue()) }
+            if !fitsBlock { return KeyVersion(current.takeUnretainedValue()) }
         }
         return nil
     }
@@ -241,10 +245,10 @@ extension [UInt8] {
         append(littleEndian: view.stateHash)
     }
 
-    fileprivate mutating func appendRules(_ view: StoreView) {
+    fileprivate mutating func appendClusterBlock(_ view: StoreView) {
         append(littleEndian: view.appliedTime)
-        append(contentsOf: view.rules.encode())
-        append(littleEndian: view.refusedBytes)
+        append(contentsOf: view.versionRecord.encode())
+        append(littleEndian: view.rejectedBytes)
         append(littleEndian: UInt32(view.raisedAlarms.count))
         for alarm in view.raisedAlarms {
             append(littleEndian: alarm.member)
@@ -275,22 +279,22 @@ extension [UInt8] {
         let keyBytes = isFirst ? 4 + version.keyLength : 0
         let valueBytes = isDeletion ? 0 : 28 + version.valueLength
         // Append once; ten separate appends take a sixth longer.
-        ByteRoom.append(byteCount: 1 + keyBytes + 12 + valueBytes, to: &self) { room in
-            room.write(
+        ByteWriter.append(byteCount: 1 + keyBytes + 12 + valueBytes, to: &self) { buffer in
+            buffer.write(
                 (isFirst ? 0 : SnapshotFormat.sameKeyFlag)
                     | (isDeletion ? SnapshotFormat.deletionFlag : 0))
             if isFirst {
-                room.write(UInt32(version.keyLength))
-                version.withKey { room.write($0) }
+                buffer.write(UInt32(version.keyLength))
+                version.withKey { buffer.write($0) }
             }
-            room.write(version.modRevision)
-            room.write(version.subRevision)
+            buffer.write(version.modRevision)
+            buffer.write(version.subRevision)
             guard !isDeletion else { return }
-            room.write(version.createRevision)
-            room.write(version.version)
-            room.write(version.lease)
-            room.write(UInt32(version.valueLength))
-            version.withValue { room.write($0) }
+            buffer.write(version.createRevision)
+            buffer.write(version.version)
+            buffer.write(version.lease)
+            buffer.write(UInt32(version.valueLength))
+            version.withValue { buffer.write($0) }
         }
     }
 }

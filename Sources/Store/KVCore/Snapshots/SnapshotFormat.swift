@@ -33,7 +33,7 @@
 //                   any number of blocks
 //     9  history  = in version 5: change history records, each as {record key text,
 //                   mod revision i64, create revision i64, version i64, lease i64, value text},
-//                   ascending by record key; any number of blocks. `KeptPlace` and `KeptChange`
+//                   ascending by record key; any number of blocks. `ChangeRecordKey` and `ChangeRecord`
 //                   define the key and the value
 //     3  leases   = count × {id i64, granted seconds i64, remaining seconds i64}, ascending by
 //                   ID; any number of blocks
@@ -63,11 +63,11 @@ package enum SnapshotFormat {
     /// The format version without the cluster block.
     static let firstVersion: UInt32 = 2
     /// The format version that adds the cluster version, the quota and the alarms.
-    static let versionWithRules: UInt32 = 3
+    static let versionWithClusterBlock: UInt32 = 3
     /// The format version that adds users and roles.
     static let versionWithUsers: UInt32 = 4
     /// The format version that adds the change history and last wills.
-    static let versionWithMemory: UInt32 = 5
+    static let versionWithChangeHistory: UInt32 = 5
     /// The longest block that a decoder accepts. It is far larger than any request, so every
     /// version of a key fits.
     static let maximumBlockBytes = 1 << 30
@@ -80,18 +80,23 @@ package enum SnapshotFormat {
         case leases = 3
         case versions = 4
         case end = 5
-        case rules = 6
+        case cluster = 6
         case users = 7
-        case memory = 8
-        case kept = 9
+        case metadata = 8
+        case history = 9
         case wills = 10
     }
 
     /// Returns the format version that is written in a cluster version.
-    static func version(under rules: ClusterRules) -> UInt32 {
-        if rules.version < ClusterRules.versionWithRules { return firstVersion }
-        if rules.version < ClusterRules.versionWithUsers { return versionWithRules }
-        return rules.version < ClusterRules.versionWithMemory ? versionWithUsers : versionWithMemory
+    static func version(under rules: ClusterVersionRecord) -> UInt32 {
+        if rules.clusterVersion < ClusterVersionRecord.versionWithReplicatedQuota {
+            return firstVersion
+        }
+        if rules.clusterVersion < ClusterVersionRecord.versionWithUsers {
+            return versionWithClusterBlock
+        }
+        return rules.clusterVersion < ClusterVersionRecord.versionWithChangeHistory
+            ? versionWithUsers : versionWithChangeHistory
     }
 
     static let sameKeyFlag: UInt8 = 1

@@ -25,7 +25,7 @@ struct VersionLoader {
     struct Loaded {
         let tree: KeyTree<KeyOrder>
         let leasedKeys: KeyTree<LeaseOrder>
-        let history: History
+        let history: RevisionHistory
         let versionBytes: UInt64
     }
 
@@ -187,21 +187,24 @@ private final class LoadedChanges {
             Change(
                 version: .passRetained(version), revision: version.modRevision,
                 subRevision: version.subRevision,
-                reclaimable: isCompacted ? 0 : History.reclaimable(by: version, replacing: nil)))
+                reclaimable: isCompacted
+                    ? 0 : RevisionHistory.reclaimable(by: version, replacing: nil)))
     }
 
     /// Records that the last appended change superseded `version`.
     func noteReplaced(by newer: VersionStorage, _ version: VersionStorage) {
         let last = changes.count - 1
         precondition(changes[last].version.toOpaque() == Unmanaged.passUnretained(newer).toOpaque())
-        changes[last].reclaimable = History.reclaimable(by: newer, replacing: version)
+        changes[last].reclaimable = RevisionHistory.reclaimable(by: newer, replacing: version)
     }
 
     /// Builds the revision history with a counting sort. Every revision in the range must have at
     /// least one change.
-    func makeHistory(from first: Int64, through revision: Int64) throws(SnapshotError) -> History {
-        let order = try places(from: first, through: revision)
-        var history = History()
+    func makeHistory(from first: Int64, through revision: Int64) throws(SnapshotError)
+        -> RevisionHistory
+    {
+        let order = try historyOrder(from: first, through: revision)
+        var history = RevisionHistory()
         for index in order {
             // The history takes over the reference that `append` retained.
             history.append(
@@ -214,7 +217,7 @@ private final class LoadedChanges {
 
     /// Returns the index of the change for each position in the history; each change has exactly
     /// one.
-    private func places(
+    private func historyOrder(
         from first: Int64, through revision: Int64
     ) throws(SnapshotError) -> [Int] {
         guard revision - first + 1 <= Int64(changes.count) else {

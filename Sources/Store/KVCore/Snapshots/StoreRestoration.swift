@@ -31,7 +31,7 @@ public struct RestorationError: Error, Equatable, Sendable {
 
 extension Store {
     /// Removes all users and roles, which disables authentication.
-    public mutating func forgetUsers() { authBox = Boxed(AuthState()) }
+    public mutating func removeUsers() { authBox = Boxed(AuthState()) }
 
     /// Turns the current state into the initial state of a new cluster.
     ///
@@ -61,12 +61,13 @@ extension Store {
         }
         auth.tokenSecret = hasUsers ? tokenSecret : []
         authBox = Boxed(auth)
-        rules = ClusterRules(
-            version: hasMemory
-                ? rules.version
-                : hasUsers ? ClusterRules.versionWithUsers : ClusterRules.firstVersion,
+        versionRecord = ClusterVersionRecord(
+            clusterVersion: supportsChangeHistory
+                ? versionRecord.clusterVersion
+                : hasUsers
+                    ? ClusterVersionRecord.versionWithUsers : ClusterVersionRecord.firstVersion,
             quotaBytes: limits.quotaBytes)
-        (raisedAlarms, refusedBytes, appliedTime) = ([], 0, 0)
+        (raisedAlarms, rejectedBytes, appliedTime) = ([], 0, 0)
         membership = MemberTable()
         membership.apply(record)
         for var lease in leases.sorted() {
@@ -159,14 +160,14 @@ public struct StoreImport: ~Copyable {
     public var keyCount: Int { store.tree.count }
 
     /// Detaches keys from leases that do not exist, and returns the number of such keys.
-    public mutating func releaseStrays() -> Int {
-        var strays: [VersionStorage] = []
+    public mutating func detachOrphanedKeys() -> Int {
+        var orphans: [VersionStorage] = []
         store.tree.reader.scan(.everything) { version in
-            if version.lease != 0, store.leases[version.lease] == nil { strays.append(version) }
+            if version.lease != 0, store.leases[version.lease] == nil { orphans.append(version) }
             return true
         }
-        for stray in strays { store.tree.upsert(stray.copy(lease: 0, subRevision: 0)) }
-        return strays.count
+        for orphan in orphans { store.tree.upsert(orphan.copy(lease: 0, subRevision: 0)) }
+        return orphans.count
     }
 
     /// Turns the imported data into the initial state of a new cluster.
@@ -179,7 +180,7 @@ public struct StoreImport: ~Copyable {
         from revision: Int64, bumpingRevisionBy bump: UInt64, membership: MembershipRecord,
         tokenSecret: [UInt8] = []
     ) throws(RestorationError) -> RestoredState {
-        _ = releaseStrays()
+        _ = detachOrphanedKeys()
         store.revision = max(store.revision, min(revision, SnapshotFormat.maximumNumber))
         if bump == 0 { orderNewestChanges() }
         return try store.restored(

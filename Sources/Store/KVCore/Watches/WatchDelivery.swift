@@ -7,7 +7,7 @@ public struct WatchDelivery: Sendable {
         /// The watch was created.
         case created
         /// The create request was rejected, so the watch never existed.
-        case refused(reason: String)
+        case rejected(reason: String)
         /// A batch of events. With `fragment`, the rest of the last revision follows.
         case events(EventBatch, fragment: Bool)
         /// The watch has ended. The client canceled it (compact revision 0, no reason), a
@@ -40,7 +40,7 @@ public struct WatchDelivery: Sendable {
         switch kind {
         case .created:
             response.created = true
-        case .refused(let reason):
+        case .rejected(let reason):
             response.created = true
             response.canceled = true
             response.cancelReason = reason

@@ -37,7 +37,7 @@ extension WatchHub {
         for stream in progressRequests.sorted() { progress(stream: stream, into: &deliveries) }
         progressRequests = []
         guard isNotifying else { return }
-        for _ in 0..<portions.visits {
+        for _ in 0..<limits.visits {
             guard let watcher = watchers.next() else { break }
             let isQuiet: Bool = !watcher.wasServed && !watcher.stream.isPaused
             if watcher.progressNotify, watcher.isSynced, isQuiet, !watcher.isAhead(of: revision) {

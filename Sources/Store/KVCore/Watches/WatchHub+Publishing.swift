@@ -42,7 +42,7 @@ extension WatchHub {
     ) {
         precondition(review == nil, "the store must not change during a review")
         revision = store.revision
-        var visits: Int = portions.visits
+        var visits: Int = limits.visits
         while publishedRevision < revision {
             guard match(in: store, &visits), deliverMatches(&visits, into: &deliveries) else {
                 return Bound.watchPublishing.reached()
@@ -103,17 +103,17 @@ extension WatchHub {
         _ watcher: Watcher, _ version: VersionStorage, _ encoder: inout EventEncoder
     ) -> Int {
         guard !watcher.isCanceled, watcher.wants(version) else { return 0 }
-        let hasRoom: Bool =
-            matches.byteCount < portions.fanOutBytes && publishedEvents < portions.fanOutEvents
-        guard hasRoom, !watcher.stream.isPaused else {
-            if !hasRoom { Bound.watchMatches.reached() }
+        let fitsBudget: Bool =
+            matches.byteCount < limits.fanOutBytes && publishedEvents < limits.fanOutEvents
+        guard fitsBudget, !watcher.stream.isPaused else {
+            if !fitsBudget { Bound.watchMatches.reached() }
             fallBehind(watcher)
             return 0
         }
         let isFirst: Bool = watcher.batch.isEmpty
         if isFirst { matches.served.append(watcher) }
         let event: [UInt8] = encoder.event(prevKV: watcher.prevKV)
-        watcher.batch.append(event, fragmentBytes: portions.fragmentBytes)
+        watcher.batch.append(event, fragmentBytes: limits.fragmentBytes)
         matches.byteCount += event.count
         matches.eventCount += 1
         return isFirst ? 0 : event.count
@@ -143,8 +143,8 @@ extension WatchHub {
         guard watcher.isSynced, !watcher.isCanceled else { return }
         let stream: WatchStream = watcher.stream
         guard !stream.isPaused else { return fallBehind(watcher) }
-        let isStreamServed: Bool = stream.publishedBytes(inTurn: turn) >= portions.streamBytes
-        guard !isStreamServed, publishedBytes < portions.fanOutBytes else {
+        let isStreamServed: Bool = stream.publishedBytes(inTurn: turn) >= limits.streamBytes
+        guard !isStreamServed, publishedBytes < limits.fanOutBytes else {
             (isStreamServed ? Bound.watchStream : .watchFanOut).reached()
             // The budget is used up. The remaining watchers catch up later, so the owner can pause
             // streams first.

@@ -11,7 +11,7 @@ extension WatchHub {
 
     /// Cancels the watches whose users have lost read permission for their range. If that takes
     /// more than one step, the hub is busy afterwards.
-    public mutating func endForbidden(
+    public mutating func cancelUnauthorized(
         by store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) {
         if review == nil { review = Review() }
@@ -28,11 +28,11 @@ extension WatchHub {
         review = Review(firstMissed: review?.firstMissed ?? publishedRevision + 1)
         matches = Matches()
         (revision, publishedRevision) = (store.revision, store.revision)
-        endForbidden(by: store, into: &deliveries)
+        cancelUnauthorized(by: store, into: &deliveries)
     }
 
     mutating func reviewSome(in store: borrowing Store, into deliveries: inout [WatchDelivery]) {
-        for _ in 0..<portions.visits {
+        for _ in 0..<limits.visits {
             guard let watcher = watchers.next() else { break }
             guard !watcher.stream.isClosed else { continue }
             if let first = review?.firstMissed { restart(watcher, from: first) }

@@ -37,7 +37,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     /// The number of past changes that the latest `catchUp` examined.
     public private(set) var scannedChanges: Int = 0
     /// The limits on the work of one step.
-    public let portions: WatchPortions
+    public let limits: WatchWorkLimits
 
     private(set) var streams: [UInt64: WatchStream] = [:]
     /// Closed streams whose watchers `sweep` has yet to remove. They stay paused.
@@ -63,10 +63,10 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     var progressRequests: Set<UInt64> = []
 
     /// Creates a hub for a store at this revision.
-    public init(revision: Int64, portions: WatchPortions = WatchPortions()) {
+    public init(revision: Int64, limits: WatchWorkLimits = WatchWorkLimits()) {
         self.revision = revision
         publishedRevision = revision
-        self.portions = portions
+        self.limits = limits
     }
 
     // MARK: Requests
@@ -78,7 +78,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         /// The watch was created and immediately canceled, because its start revision is compacted.
         case compacted(watchID: Int64)
         /// The request was rejected.
-        case refused
+        case rejected
     }
 
     /// The streams that have watches, in ascending order.
@@ -94,8 +94,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         store: borrowing Store, into deliveries: inout [WatchDelivery]
     ) -> CreateResult {
         func refuse(_ reason: String) -> CreateResult {
-            self.refuse(stream: stream, reason, into: &deliveries)
-            return .refused
+            self.reject(stream: stream, reason, into: &deliveries)
+            return .rejected
         }
         if request.startRevision < 0 { return refuse(EtcdError.compacted.message) }
         let range = request.range
@@ -108,7 +108,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         }
         let state = streams[stream] ?? WatchStream(id: stream)
         streams[stream] = state
-        guard let id = takeID(on: state, wish: request.watchID) else {
+        guard let id = takeID(on: state, requested: request.watchID) else {
             return refuse("mvcc: duplicate watch ID provided on the WatchStream")
         }
         let watcher = Watcher(
@@ -129,18 +129,18 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     }
 
     /// Delivers the rejection of a create request.
-    public func refuse(
+    public func reject(
         stream: UInt64, _ reason: String, into deliveries: inout [WatchDelivery]
     ) {
         deliveries.append(
             WatchDelivery(
                 stream: stream, watchID: WatchDelivery.noWatchID, revision: revision,
-                kind: .refused(reason: reason)))
+                kind: .rejected(reason: reason)))
     }
 
     /// Returns the requested ID if it is free, or the next free one for 0.
-    private func takeID(on stream: WatchStream, wish: Int64) -> Int64? {
-        guard wish == 0 else { return stream.watchers[wish] == nil ? wish : nil }
+    private func takeID(on stream: WatchStream, requested: Int64) -> Int64? {
+        guard requested == 0 else { return stream.watchers[requested] == nil ? requested : nil }
         while stream.watchers[stream.nextID] != nil { stream.nextID += 1 }
         defer { stream.nextID += 1 }
         return stream.nextID
@@ -165,7 +165,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
 
     /// Frees a bounded number of the watchers of closed streams.
     public mutating func sweep() {
-        for _ in 0..<portions.sweptWatchers {
+        for _ in 0..<limits.sweptWatchers {
             guard let stream = closedStreams.last else { return }
             if let watcher = stream.ordered.last {
                 detach(watcher)
@@ -290,7 +290,7 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
                     kind: .events(events, fragment: !isLast)))
         }
         guard watcher.fragment else { return add(watcher.batch.take(), isLast: true) }
-        let parts: [EventBatch] = watcher.batch.take().fragments(ofBytes: portions.fragmentBytes)
+        let parts: [EventBatch] = watcher.batch.take().fragments(ofBytes: limits.fragmentBytes)
         for (position, part) in parts.enumerated() {
             add(part, isLast: position == parts.count - 1)
         }
@@ -314,8 +314,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
         var bytes = 0
         var scanned = 0
         defer { scannedChanges = scanned }
-        for _ in 0..<portions.sentMessages {
-            guard bytes < maxBytes, scanned < portions.changes, let watcher = dequeue() else {
+        for _ in 0..<limits.sentMessages {
+            guard bytes < maxBytes, scanned < limits.changes, let watcher = dequeue() else {
                 break
             }
             // Paused streams queue their watchers again when they resume.
@@ -326,9 +326,9 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
                 continue
             }
             var turn = CatchUpTurn(
-                watcher: watcher, through: revision, portions, byteLimit: maxBytes - bytes,
-                scanLimit: portions.changes - scanned)
-            store.replay(&turn, portions)
+                watcher: watcher, through: revision, limits, byteLimit: maxBytes - bytes,
+                scanLimit: limits.changes - scanned)
+            store.replay(&turn, limits)
             bytes += turn.bytes
             scanned += max(1, turn.scanned)
             guard watcher.suspendedAt == nil else {

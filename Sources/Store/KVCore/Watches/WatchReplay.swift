@@ -18,14 +18,15 @@ struct CatchUpTurn {
     var scanned = 0
 
     init(
-        watcher: Watcher, through: Int64, _ portions: WatchPortions, byteLimit: Int, scanLimit: Int
+        watcher: Watcher, through: Int64, _ workLimits: WatchWorkLimits, byteLimit: Int,
+        scanLimit: Int
     ) {
         self.watcher = watcher
         self.through = through
         self.byteLimit = byteLimit
         self.scanLimit = scanLimit
-        fragmentBytes = portions.fragmentBytes
-        rowBytes = min(portions.rowBytes, byteLimit)
+        fragmentBytes = workLimits.fragmentBytes
+        rowBytes = min(workLimits.rowBytes, byteLimit)
         nextRevision = watcher.nextRevision
     }
 
@@ -69,18 +70,18 @@ struct CatchUpTurn {
 
 extension Store {
     /// Replays what a watcher has missed, as far as the turn's limits allow.
-    func replay(_ turn: inout CatchUpTurn, _ portions: WatchPortions) {
+    func replay(_ turn: inout CatchUpTurn, _ workLimits: WatchWorkLimits) {
         let resumed: Int? = turn.watcher.suspendedAt.take()
         if let resumed { turn.resume(within: history[resumed].version.modRevision) }
         let first = resumed ?? history.firstNumber(atOrAfter: turn.nextRevision)
-        if resumed == nil, history.end - first > portions.changesForKeys,
+        if resumed == nil, history.end - first > workLimits.changesForKeys,
             let matches = collectChanges(
                 turn.watcher.range, from: turn.nextRevision, through: turn.through,
-                looks: portions.keys)
+                visitLimit: workLimits.keys)
         {
             // Charge the cost afterwards, so that a nearly spent round cannot keep this watcher
             // from making progress.
-            defer { turn.scanned += portions.changesForKeys }
+            defer { turn.scanned += workLimits.changesForKeys }
             for version in matches {
                 if turn.stops(before: version) { return }
                 turn.take(version, compactedRevision: compactedRevision)
@@ -109,7 +110,7 @@ extension Store {
     /// Returns a range's changes between two revisions in order, by looking up its keys instead of
     /// scanning the history. Returns nil if that would examine more than `limit` keys and versions.
     private func collectChanges(
-        _ range: KeyRange, from: Int64, through: Int64, looks limit: Int
+        _ range: KeyRange, from: Int64, through: Int64, visitLimit limit: Int
     ) -> [VersionStorage]? {
         var matches: [VersionStorage] = []
         var looks = 0

@@ -1,22 +1,23 @@
 import KVCore
 import RaftCore
 
-/// The cluster version and the quota (`ClusterRules`), which the leader derives from the members'
+/// The cluster version and the quota (`ClusterVersionRecord`), which the leader derives from the members'
 /// profiles.
 ///
 /// Invariant: the version only rises, and only to one that every member supports.
 struct ClusterVersionManager {
     /// The index and version of the last cluster version entry that this leader proposed.
-    private var rulesProposed: (index: LogIndex, version: UInt32) = (0, 0)
+    private var lastProposal: (index: LogIndex, version: UInt32) = (0, 0)
     /// Requests that wait for a newer cluster version.
-    var earlyCalls: EarlyCalls = EarlyCalls()
+    var gatedRequests: VersionGatedRequests = VersionGatedRequests()
     /// The time until which a new cluster's first writes wait for its version. Nil before the first
     /// write.
     private var firstWritesDeadline: Microseconds?
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        earlyCalls.count > 0
-            ? earlyCalls.nextDeadline(under: node.store.rules.version, now: node.now) : .max
+        gatedRequests.count > 0
+            ? gatedRequests.nextDeadline(
+                under: node.store.versionRecord.clusterVersion, now: node.now) : .max
     }
 
     /// Holds a request until the cluster version reaches `version`, or fails it after a short wait.
@@ -24,11 +25,11 @@ struct ClusterVersionManager {
         _ request: ClientRequest, untilVersion version: UInt32, otherwise detail: String,
         _ node: borrowing NodeState
     ) {
-        let patience = min(
-            node.now + EarlyCalls.patienceMicroseconds, node.deadline(of: request).time)
-        earlyCalls.add(
+        let deadline = min(
+            node.now + VersionGatedRequests.maxWaitMicroseconds, node.deadline(of: request).time)
+        gatedRequests.add(
             request, for: version, otherwise: RequestFailure(.notCapable, detail: detail),
-            during: node.now...max(patience, node.now))
+            during: node.now...max(deadline, node.now))
     }
 
     /// Holds the first writes of a new cluster, and returns whether it holds this one.
@@ -37,17 +38,17 @@ struct ClusterVersionManager {
     /// between would lose its author and reason, and be missing from the change history. The write
     /// does not wait if a member is known to be too old.
     mutating func holdsFirstWrite(_ request: ClientRequest, _ node: borrowing NodeState) -> Bool {
-        let version = ClusterRules.versionWithMemory
-        guard node.store.rules.version == ClusterRules.firstVersion,
+        let version = ClusterVersionRecord.versionWithChangeHistory
+        guard node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion,
             node.settings.supportedVersion >= version,
-            node.peerProfiles.values.allSatisfy({ $0.abilities.rulesVersion >= version })
+            node.peerProfiles.values.allSatisfy({ $0.features.clusterVersion >= version })
         else { return false }
-        let end = firstWritesDeadline ?? node.now + EarlyCalls.patienceMicroseconds
+        let end = firstWritesDeadline ?? node.now + VersionGatedRequests.maxWaitMicroseconds
         firstWritesDeadline = end
         guard node.now < end else { return false }
         // Leave half of the request's time for the write itself.
         let deadline = min(end, (node.now + node.deadline(of: request).time) / 2)
-        earlyCalls.add(request, for: version, otherwise: nil, during: node.now...deadline)
+        gatedRequests.add(request, for: version, otherwise: nil, during: node.now...deadline)
         return true
     }
 
@@ -55,29 +56,32 @@ struct ClusterVersionManager {
     mutating func review(_ node: inout NodeState) {
         // Wait until the proposals of earlier leaders and this leader's last one are applied.
         guard node.core.isLeader, node.store.appliedTerm == node.core.term,
-            node.store.appliedIndex >= rulesProposed.index
+            node.store.appliedIndex >= lastProposal.index
         else { return }
-        let rules = ClusterRules(version: commonVersion(node), quotaBytes: commonQuota(node))
-        guard rules.version > ClusterRules.firstVersion, rules != node.store.rules else { return }
+        let record = ClusterVersionRecord(
+            clusterVersion: commonVersion(node), quotaBytes: commonQuota(node))
+        guard record.clusterVersion > ClusterVersionRecord.firstVersion,
+            record != node.store.versionRecord
+        else { return }
         let entry = Envelope.encode(
             kind: .clusterVersion, origin: Origin(member: node.id, boot: node.boot, sequence: 0),
-            body: rules.encode())
+            body: record.encode())
         if case .accepted(let index) = node.proposeHere(entry) {
-            rulesProposed = (index, rules.version)
+            lastProposal = (index, record.clusterVersion)
         }
     }
 
     /// Returns the newest version that all members support. A disconnected member may run any
     /// release, so it keeps the version from rising.
     private func commonVersion(_ node: borrowing NodeState) -> UInt32 {
-        let present = node.store.rules.version
-        guard present < node.settings.supportedVersion else { return present }
+        let current = node.store.versionRecord.clusterVersion
+        guard current < node.settings.supportedVersion else { return current }
         var common = node.settings.supportedVersion
         for member in node.core.configuration.members where member != node.id {
-            guard node.connectedPeers.contains(member) else { return present }
-            common = min(common, (node.peerProfiles[member] ?? .first).abilities.rulesVersion)
+            guard node.connectedPeers.contains(member) else { return current }
+            common = min(common, (node.peerProfiles[member] ?? .first).features.clusterVersion)
         }
-        return max(common, present)
+        return max(common, current)
     }
 
     /// Returns the smallest configured quota among the voters, because each voter must hold all
@@ -86,33 +90,33 @@ struct ClusterVersionManager {
     /// A voter with a small quota, such as one started without the flag, cannot block writes: the
     /// quota never falls below 125% of the bytes in use.
     private func commonQuota(_ node: borrowing NodeState) -> UInt64 {
-        let present = node.store.rules.quotaBytes
+        let current = node.store.versionRecord.quotaBytes
         var smallest = node.settings.store.quotaBytes
         for voter in node.core.configuration.voters where voter != node.id {
-            guard let quota = node.peerProfiles[voter]?.quotaBytes else { return present }
+            guard let quota = node.peerProfiles[voter]?.quotaBytes else { return current }
             smallest = min(smallest, quota)
         }
-        guard smallest < present else { return smallest }
+        guard smallest < current else { return smallest }
         let used = node.store.logicalBytes
-        let lowest = max(smallest, min(present, used + used / 4))
+        let lowest = max(smallest, min(current, used + used / 4))
         // Lower the quota in steps of at least 10%, rather than after every deletion.
-        return lowest == smallest || lowest < present / 10 * 9 ? lowest : present
+        return lowest == smallest || lowest < current / 10 * 9 ? lowest : current
     }
 
     /// Whether a peer supports the cluster version in the log. Nothing is sent to a peer that does
     /// not.
     func canFollow(_ peer: MemberID, _ node: borrowing NodeState) -> Bool {
         let version = max(
-            node.store.rules.version,
-            rulesProposed.index > node.store.appliedIndex ? rulesProposed.version : 0)
-        return node.peerProfiles[peer].map { $0.abilities.rulesVersion >= version } ?? true
+            node.store.versionRecord.clusterVersion,
+            lastProposal.index > node.store.appliedIndex ? lastProposal.version : 0)
+        return node.peerProfiles[peer].map { $0.features.clusterVersion >= version } ?? true
     }
 
     /// Initializes a new leader from the last timestamp and any unapplied cluster version in its
     /// log.
     mutating func becameLeader(_ node: inout NodeState) {
         node.entryClock.last = node.store.appliedTime
-        rulesProposed = (0, 0)
+        lastProposal = (0, 0)
         var index = node.store.appliedIndex
         while index < node.core.lastIndex {
             index += 1
@@ -120,8 +124,10 @@ struct ClusterVersionManager {
                 continue
             }
             if envelope.time > 0 { node.entryClock.last = envelope.time }
-            if envelope.kind == .clusterVersion, let rules = ClusterRules.decode(envelope.body) {
-                rulesProposed = (index, rules.version)
+            if envelope.kind == .clusterVersion,
+                let record = ClusterVersionRecord.decode(envelope.body)
+            {
+                lastProposal = (index, record.clusterVersion)
             }
         }
     }

@@ -16,7 +16,7 @@ struct MemberAnnouncer {
     mutating func announceIfNeeded(_ node: inout NodeState) {
         nextDeadline = .max
         guard node.core.leader != nil, node.store.members.contains(where: { $0.id == node.id }),
-            !node.knows(attributes)
+            !node.hasAttributes(attributes)
         else { return }
         node.proposeInternal(.memberAttributes, attributes.encode())
         nextDeadline = node.now + Self.retryMicroseconds
@@ -25,7 +25,7 @@ struct MemberAnnouncer {
 
 extension NodeState {
     /// Whether the store has exactly these attributes for their member.
-    func knows(_ attributes: MemberAttributes) -> Bool {
+    func hasAttributes(_ attributes: MemberAttributes) -> Bool {
         store.members.contains {
             $0.id == attributes.id && $0.name == attributes.name
                 && $0.clientURLs == attributes.clientURLs

@@ -80,14 +80,15 @@ struct MembershipManager {
                     .noLeader,
                     detail: "a membership change needs a leader; check that a majority is running")
             }
-            guard node.peerProfiles[leader]?.abilities.contains(.changesMembers) ?? false else {
+            guard node.peerProfiles[leader]?.features.contains(.changesMembers) ?? false else {
                 throw RequestFailure(
                     .notCapable,
                     detail: "the leader runs an older release; upgrade it or transfer leadership")
             }
-            let call = PeerMessage.MemberCall(
+            let call = PeerMessage.MemberRequest(
                 boot: node.boot, sequence: sequence, kind: kind, body: request.body)
-            node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.memberCall(call))))
+            node.effects.append(
+                .sendPeer(to: leader, frame: PeerCodec.encode(.memberRequest(call))))
         }
         var write = PendingWrite(request: request.id, proposedIn: node.core.term)
         if case .add(let urls, _) = change { write.addedURLs = urls }
@@ -96,7 +97,7 @@ struct MembershipManager {
 
     /// Handles a membership request that a peer has forwarded for its client.
     mutating func acceptForwarded(
-        _ call: PeerMessage.MemberCall, for peer: MemberID, _ node: inout NodeState,
+        _ call: PeerMessage.MemberRequest, for peer: MemberID, _ node: inout NodeState,
         _ writes: inout WritePath
     ) {
         let origin = Origin(member: peer, boot: call.boot, sequence: call.sequence)
@@ -107,27 +108,27 @@ struct MembershipManager {
             }
             try propose(change, for: origin, &node)
         } catch {
-            refuseChange(for: origin, error, &node, &writes)
+            rejectChange(for: origin, error, &node, &writes)
         }
     }
 
-    private func refuseChange(
+    private func rejectChange(
         for origin: Origin, _ failure: RequestFailure, _ node: inout NodeState,
         _ writes: inout WritePath
     ) {
         guard origin.member == node.id else {
-            let refusal = PeerMessage.memberRefused(
+            let rejection = PeerMessage.memberRejected(
                 sequence: origin.sequence, code: UInt8(failure.error.code.rawValue),
                 message: failure.error.message)
             return node.effects.append(
-                .sendPeer(to: origin.member, frame: PeerCodec.encode(refusal)))
+                .sendPeer(to: origin.member, frame: PeerCodec.encode(rejection)))
         }
         if origin.sequence != 0, let write = writes.pending.remove(origin.sequence) {
             node.effects.append(.fail(write.request, failure))
         }
     }
 
-    func forwardRefused(
+    func forwardRejected(
         _ sequence: UInt64, _ error: EtcdError, _ node: inout NodeState, _ writes: inout WritePath
     ) {
         guard let write = writes.pending.remove(sequence) else { return }
@@ -157,7 +158,7 @@ struct MembershipManager {
             try append(record, for: waiting.origin, &node)
         } catch {
             if isLeading, node.now < waiting.deadline { return false }
-            refuseChange(for: waiting.origin, error, &node, &writes)
+            rejectChange(for: waiting.origin, error, &node, &writes)
         }
         quorumChange = nil
         return true
@@ -258,7 +259,7 @@ struct MembershipManager {
 
 extension NodeState {
     /// Responds to a client whose membership change has been applied.
-    mutating func answerChange(_ write: PendingWrite) {
+    mutating func respondToMembershipChange(_ write: PendingWrite) {
         var message = header()
         if let urls = write.addedURLs {
             appendMembers(store.members.filter { $0.peerURLs == urls }, field: 2, to: &message)

@@ -12,24 +12,24 @@ struct ChangeRetention {
 
     /// The maximum span of history that expires in one review. A clock that is years ahead thus
     /// expires one day of history per hour, rather than all of it at once.
-    private static let forgottenMilliseconds: UInt64 = 86_400_000
+    private static let maxExpiredMilliseconds: UInt64 = 86_400_000
 
     /// Proposes the expiry of change records that are older than the retention period.
     mutating func expireIfDue(_ node: inout NodeState) {
         guard node.now >= nextReview else { return }
-        nextReview = node.now + node.settings.keptReviewMicroseconds
+        nextReview = node.now + node.settings.changeExpiryIntervalMicroseconds
         guard node.core.isLeader, node.store.appliedTerm == node.core.term,
-            node.settings.keptMilliseconds > 0,
-            node.store.keptBytes > 0
+            node.settings.changeRetentionMilliseconds > 0,
+            node.store.changeHistoryBytes > 0
         else { return }
         let wall = node.entryClock.wall(now: node.now)
-        guard wall > node.settings.keptMilliseconds,
-            let revision = node.store.outdatedRevision(
-                before: wall - node.settings.keptMilliseconds, now: wall,
-                atOnce: Self.forgottenMilliseconds)
+        guard wall > node.settings.changeRetentionMilliseconds,
+            let revision = node.store.expiredRevision(
+                before: wall - node.settings.changeRetentionMilliseconds, now: wall,
+                atOnce: Self.maxExpiredMilliseconds)
         else { return }
         var body: [UInt8] = []
         body.append(littleEndian: revision)
-        node.proposeInternal(.forget, body)
+        node.proposeInternal(.historyExpiry, body)
     }
 }

@@ -3,23 +3,23 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// Requests compactions, and frees compacted history in bounded steps. `HistoryKeeper` is its
+/// Requests compactions, and frees compacted history in bounded steps. `AutoCompactionPolicy` is its
 /// policy.
 ///
 /// Invariant: a leader has at most one compaction for retention or space in flight.
 struct Compactor {
-    private var history: HistoryKeeper
+    private var policy: AutoCompactionPolicy
     /// The index of the last proposed compaction. No other is proposed until it is applied.
     private var proposedAt: LogIndex = 0
     /// Whether compacted history is still in memory.
     private(set) var isTrimming: Bool = false
 
-    init(_ policy: HistorySettings) { history = HistoryKeeper(policy) }
+    init(_ policy: HistorySettings) { self.policy = AutoCompactionPolicy(policy) }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        var deadline = history.nextNote
+        var deadline = policy.nextSample
         if node.store.logicalBytes > node.settings.history.memoryBudgetBytes {
-            deadline = min(deadline, history.nextMemoryReview)
+            deadline = min(deadline, policy.nextMemoryReview)
         }
         return isTrimming ? min(deadline, node.now + Replica.backgroundStepMicroseconds) : deadline
     }
@@ -28,19 +28,19 @@ struct Compactor {
     @inline(__always)
     mutating func admitWrite(byteCount: Int, _ node: inout NodeState) -> Bool {
         let bytes = UInt64(node.core.uncommittedBytes + byteCount)
-        if node.store.logicalBytes + bytes > node.store.rules.quotaBytes {
+        if node.store.logicalBytes + bytes > node.store.versionRecord.quotaBytes {
             compactIfDue(adding: bytes, &node)
         }
-        return !isTrimming || history.admitWhileTrimming(byteCount)
+        return !isTrimming || policy.admitWhileTrimming(byteCount)
     }
 
     /// Samples the current revision, and proposes a compaction if this member is the leader and one
     /// is due.
     mutating func compactIfDue(adding bytes: UInt64 = 0, _ node: inout NodeState) {
-        history.note(node.store.revision, now: node.now)
+        policy.sample(node.store.revision, now: node.now)
         guard node.core.isLeader, node.store.appliedTerm == node.core.term,
             node.store.appliedIndex >= proposedAt,
-            let (revision, reason) = history.target(in: node.store, adding: bytes, now: node.now)
+            let (revision, reason) = policy.target(in: node.store, adding: bytes, now: node.now)
         else { return }
         let entry = node.makeEntry(.compact, Self.compaction(to: revision)[...])
         guard case .accepted(let index) = node.proposeHere(entry) else { return }
@@ -53,9 +53,9 @@ struct Compactor {
     mutating func compactForMemory(_ node: inout NodeState, _ corruption: CorruptionGuard) {
         let pause = node.settings.raft.electionTimeoutMicroseconds
         guard
-            let revision = history.targetForMemory(
+            let revision = policy.targetForMemory(
                 in: node.store, now: node.now, retryAfter: pause),
-            node.core.leader != nil, !node.log.isShortOfRoom, !corruption.isAlarmed
+            node.core.leader != nil, !node.log.isDiskFull, !corruption.isAlarmed
         else { return }
         node.proposeInternal(.compact, Self.compaction(to: revision))
         reportCompaction(to: revision, .memory, &node)
@@ -76,7 +76,7 @@ struct Compactor {
             .compacting(
                 Compaction(
                     revision: revision, reason: reason, logicalBytes: node.store.logicalBytes,
-                    quotaBytes: node.store.rules.quotaBytes)))
+                    quotaBytes: node.store.versionRecord.quotaBytes)))
     }
 
     mutating func compactionApplied() { isTrimming = true }
@@ -84,8 +84,8 @@ struct Compactor {
     /// Frees compacted history in bounded steps.
     mutating func trimHistory(_ node: inout NodeState) {
         guard isTrimming, !node.backgroundApply.isRunning else { return }
-        switch node.store.compactStep(budget: node.settings.portions.trimmedVersions) {
-        case .finished: (isTrimming, history.bytesWhileTrimming) = (false, 0)
+        switch node.store.compactStep(budget: node.settings.workLimits.trimmedVersions) {
+        case .finished: (isTrimming, policy.bytesWhileTrimming) = (false, 0)
         case .more, .heldByView: break
         }
     }

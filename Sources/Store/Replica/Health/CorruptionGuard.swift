@@ -19,17 +19,17 @@ struct CorruptionGuard {
 
     /// Handles a change of the alarms. Returns true if this member must stop serving now.
     mutating func review(_ node: inout NodeState) -> Bool {
-        guard node.store.isInDoubt(node.id) != isAlarmed else { return false }
+        guard node.store.hasCorruptionAlarm(node.id) != isAlarmed else { return false }
         isAlarmed.toggle()
         awaitsResync = false
         nextDeadline = isAlarmed ? node.now : .max
-        node.effects.append(.doubtChanged(isAlarmed ? detail(node) : nil))
+        node.effects.append(.corruptionAlarmChanged(isAlarmed ? detail(node) : nil))
         return isAlarmed
     }
 
     func detail(_ node: borrowing NodeState) -> String {
         let hexID = String(node.id, radix: 16)
-        return node.store.isInDoubt(0)
+        return node.store.hasCorruptionAlarm(0)
             ? "the members' data differs, and no majority agrees; run `kvctl alarm list`"
             : "this member's data differs from the majority's; repair it with `kvctl member resync \(hexID)`"
     }
@@ -44,12 +44,13 @@ struct CorruptionGuard {
     mutating func repairIfDue(_ node: inout NodeState) {
         guard isAlarmed, node.now >= nextDeadline else { return }
         nextDeadline = node.now + Self.retryMicroseconds
-        if node.core.isLeader, awaitsResync || !node.store.isInDoubt(0) {
-            node.handOverLeadership()
+        if node.core.isLeader, awaitsResync || !node.store.hasCorruptionAlarm(0) {
+            node.transferLeadership()
         } else if awaitsResync, let leader = node.core.leader {
             node.effects.append(
                 .sendPeer(
-                    to: leader, frame: PeerCodec.encode(.stateWanted(from: node.store.appliedIndex))
+                    to: leader,
+                    frame: PeerCodec.encode(.snapshotRequest(from: node.store.appliedIndex))
                 ))
         }
     }

@@ -16,26 +16,26 @@ struct DiskSpaceMonitor {
     private var offered: [MemberID] = []
     /// Whether the leader has been sent this member's match index since the last retry. Later
     /// appends are dropped, so the leader waits for their responses instead of resending them.
-    private var hasToldLeader = false
+    private var hasReportedMatch = false
 
-    mutating func peerConnected() { hasToldLeader = false }
+    mutating func peerConnected() { hasReportedMatch = false }
 
     mutating func becameLeader(_ node: borrowing NodeState) {
-        if node.log.isShortOfRoom { nextDeadline = node.now }
+        if node.log.isDiskFull { nextDeadline = node.now }
     }
 
     /// Handles the log's report that the disk is full, or has space again.
     mutating func spaceChanged(_ node: inout NodeState) {
         self = DiskSpaceMonitor()
         node.isBehindOnFullDisk = false
-        node.effects.append(.roomChanged(shortage: node.log.shortage))
-        if node.log.isShortOfRoom { offerLeadership(&node) }
+        node.effects.append(.diskSpaceChanged(shortage: node.log.allocationError))
+        if node.log.isDiskFull { offerLeadership(&node) }
     }
 
     /// Runs periodically while the disk is full.
     mutating func recheck(_ node: inout NodeState) {
-        node.log.lookForRoom()
-        hasToldLeader = false
+        node.log.retryAllocation()
+        hasReportedMatch = false
         offerLeadership(&node)
     }
 
@@ -47,7 +47,7 @@ struct DiskSpaceMonitor {
             node.now
             + (isOffering
                 ? node.settings.raft.electionTimeoutMicroseconds
-                : node.settings.roomLookMicroseconds)
+                : node.settings.diskSpaceRetryMicroseconds)
     }
 
     /// Transfers leadership to the untried voter with the highest priority, then the longest log.
@@ -93,8 +93,8 @@ struct DiskSpaceMonitor {
             }
             if node.isBehindOnFullDisk, count == 0 || !follows {
                 let isNews = raft.term != node.core.term || node.core.leader != raft.from
-                guard isNews || !hasToldLeader else { return nil }
-                hasToldLeader = follows
+                guard isNews || !hasReportedMatch else { return nil }
+                hasReportedMatch = follows
                 count = 0
             }
             append.entries.removeLast(append.entries.count - count)
@@ -113,7 +113,7 @@ struct DiskSpaceMonitor {
     private func fittingCount(
         of append: Message.Append, _ entryBytes: [[UInt8]], _ node: borrowing NodeState
     ) -> Int {
-        let room = node.log.remainingEntryBytes(withReserve: false)
+        let freeBytes = node.log.remainingEntryBytes(withReserve: false)
         let reserve = node.log.remainingEntryBytes(withReserve: true)
         var needed = 0
         for (place, entry) in append.entries.enumerated() {
@@ -122,7 +122,7 @@ struct DiskSpaceMonitor {
             needed += LogEntry.recordByteCount(Int(entry.byteCount))
             let kind = (try? Envelope(decoding: entryBytes[place]))?.kind
             let isConsensus = kind == .noop || kind == .configuration
-            guard needed <= (isConsensus ? reserve : room) else { return place }
+            guard needed <= (isConsensus ? reserve : freeBytes) else { return place }
         }
         return append.entries.count
     }
@@ -130,15 +130,15 @@ struct DiskSpaceMonitor {
 
 extension NodeState {
     /// Whether this leader's log has disk space for an entry that it proposes.
-    func hasRoom(for entry: [UInt8], isConfiguration: Bool) -> Bool {
-        guard log.isShortOfRoom else { return true }
+    func hasDiskSpace(for entry: [UInt8], isConfiguration: Bool) -> Bool {
+        guard log.isDiskFull else { return true }
         return LogEntry.recordByteCount(entry.count)
             <= log.remainingEntryBytes(withReserve: isConfiguration)
     }
 
     /// The failure detail for a full disk: the file, the cause and the remedy.
-    var shortageDetail: String {
-        guard let shortage = log.shortage else { return "" }
+    var diskFullDetail: String {
+        guard let shortage = log.allocationError else { return "" }
         return """
             the disk is full, \(shortage); free space on that disk, and the member resumes \
             automatically

@@ -11,7 +11,7 @@ struct DiskStallMonitor {
     private var timed: Write?
     private var newest: Write = (0, 0)
     private var nextReview: Microseconds = 0
-    private var nextHandOver: Microseconds = 0
+    private var nextTransfer: Microseconds = 0
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
         if node.isDiskStalled { return nextReview }
@@ -35,15 +35,15 @@ struct DiskStallMonitor {
         nextReview = node.now + timeout / 10
         // A write may also wait for space, which `DiskSpaceMonitor` reports.
         let isStalled: Bool =
-            !node.log.isShortOfRoom && timed.map { node.now >= $0.startedAt + timeout } == true
+            !node.log.isDiskFull && timed.map { node.now >= $0.startedAt + timeout } == true
         guard isStalled != node.isDiskStalled else { return false }
         node.isDiskStalled = isStalled
         node.effects.append(.diskStalled(isStalled))
         return true
     }
 
-    mutating func handOverIfStalled(_ node: inout NodeState) {
-        guard node.isDiskStalled, node.core.isLeader, node.now >= nextHandOver else { return }
+    mutating func transferIfStalled(_ node: inout NodeState) {
+        guard node.isDiskStalled, node.core.isLeader, node.now >= nextTransfer else { return }
         let timeout: Microseconds = node.settings.raft.electionTimeoutMicroseconds
         let ahead: Int = node.core.peerStates.count {
             node.core.configuration.isVoter($0.member) && $0.match > node.core.durableIndex
@@ -51,7 +51,7 @@ struct DiskStallMonitor {
         }
         guard ahead >= node.core.configuration.quorumSize else { return }
         // A transfer blocks writes for up to one timeout, so leave them another before retrying.
-        nextHandOver = node.now + 2 * timeout
-        node.handOverLeadership()
+        nextTransfer = node.now + 2 * timeout
+        node.transferLeadership()
     }
 }

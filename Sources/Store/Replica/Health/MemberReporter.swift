@@ -15,10 +15,10 @@ struct MemberReporter {
     /// The start IDs of the processes that have run on this directory. The last is the current one.
     private let starts: [UInt64]
     /// Whether the cluster has recorded this process's start ID.
-    private var isKnown = false
+    private var isStartRecorded = false
     /// Whether this member has yet to report its hash for the current state check, or a new check
     /// is needed.
-    private var owesAnswer = false
+    private var owesStateHash = false
     /// The revision at the last report. No further report is needed until it changes.
     private var reportedRevision: Int64 = 0
     private var nextReport: Microseconds = 0
@@ -27,13 +27,15 @@ struct MemberReporter {
 
     /// Returns when the next report is due.
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        isKnown && !owesAnswer && node.store.revision == reportedRevision ? .max : nextReport
+        isStartRecorded && !owesStateHash && node.store.revision == reportedRevision
+            ? .max : nextReport
     }
 
     /// Updates the reporting state after a report was applied or the store was replaced.
     mutating func review(_ node: borrowing NodeState) {
-        isKnown = node.store.directory(of: node.id)?.start == starts.last
-        owesAnswer = node.store.openCheck(of: node.id) != nil || node.store.needsCheck
+        isStartRecorded = node.store.directory(of: node.id)?.start == starts.last
+        owesStateHash =
+            node.store.pendingStateCheck(of: node.id) != nil || node.store.needsStateCheck
     }
 
     /// Reports this process's start ID, durable commit index and state hash: at startup, every few
@@ -43,19 +45,21 @@ struct MemberReporter {
         // A report may be lost, so it is repeated until it is applied.
         nextReport =
             node.now
-            + (isKnown ? node.settings.reportMicroseconds : MemberAnnouncer.retryMicroseconds)
-        guard node.store.rules.version > ClusterRules.firstVersion, node.core.leader != nil,
-            !node.log.isShortOfRoom, let start = starts.last,
+            + (isStartRecorded
+                ? node.settings.reportMicroseconds : MemberAnnouncer.retryMicroseconds)
+        guard node.store.versionRecord.clusterVersion > ClusterVersionRecord.firstVersion,
+            node.core.leader != nil,
+            !node.log.isDiskFull, let start = starts.last,
             node.store.members.contains(where: { $0.id == node.id })
         else { return }
         reportedRevision = node.store.revision
-        let check = node.store.openCheck(of: node.id)
+        let check = node.store.pendingStateCheck(of: node.id)
         let report = MemberReport(
             directory: DirectoryRecord(
                 member: node.id, start: start,
                 heldIndex: min(node.core.durableIndex, node.core.commitIndex)),
             checkIndex: check?.index ?? 0, stateHash: check?.hash ?? 0,
-            opensCheck: node.core.isLeader && node.store.needsCheck)
+            opensCheck: node.core.isLeader && node.store.needsStateCheck)
         node.proposeInternal(.memberReport, report.encode())
     }
 
@@ -63,6 +67,6 @@ struct MemberReporter {
     func compareDirectory(with record: DirectoryRecord, _ node: inout NodeState) {
         guard record.member == node.id else { return }
         if starts.contains(record.start), node.core.lastIndex >= record.heldIndex { return }
-        node.stop(.outdatedDirectory(lastIndex: node.core.lastIndex, heldIndex: record.heldIndex))
+        node.stop(.staleDirectory(lastIndex: node.core.lastIndex, heldIndex: record.heldIndex))
     }
 }

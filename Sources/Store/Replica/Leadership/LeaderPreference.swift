@@ -71,7 +71,7 @@ struct LeaderPreference {
 
     mutating func leaderChanged(to leader: MemberID?, term: Term, _ node: inout NodeState) {
         healthySince = [:]
-        judgeFormerLeader(currentTerm: term, node)
+        backOffIfLeaderFailed(currentTerm: term, node)
         guard let leader else { return }
         if let lost, lost.tenure.term == term {
             (followed, backoffs[leader]) = (lost.tenure, lost.earlier)
@@ -88,7 +88,7 @@ struct LeaderPreference {
 
     /// Backs off from the former leader if it timed out, stepped down, or transferred leadership
     /// because it was unfit to lead.
-    private mutating func judgeFormerLeader(currentTerm: Term, _ node: borrowing NodeState) {
+    private mutating func backOffIfLeaderFailed(currentTerm: Term, _ node: borrowing NodeState) {
         guard let tenure = followed.take() else { return }
         let leader: MemberID = tenure.leader
         lost = (tenure, backoffs[leader])
@@ -154,8 +154,8 @@ struct LeaderPreference {
         let reachable: Int = voters.voters.count {
             $0 == node.id || node.connectedPeers.contains($0)
         }
-        return reachable >= voters.quorumSize && !node.log.isShortOfRoom && !isShuttingDown
-            && !node.isDiskStalled && !node.store.isInDoubt(node.id)
+        return reachable >= voters.quorumSize && !node.log.isDiskFull && !isShuttingDown
+            && !node.isDiskStalled && !node.store.hasCorruptionAlarm(node.id)
     }
 
     private func announce(to peer: MemberID, _ node: inout NodeState) {
@@ -170,7 +170,7 @@ struct LeaderPreference {
                 && node.placements.canLead($0, now: node.now) != false
         }.map(node.placements.priority)
         if rivals.allSatisfy({ $0 == node.leaderPriority }) { return .equal }
-        let isUnfit: Bool = node.log.isShortOfRoom || node.store.isInDoubt(node.id)
+        let isUnfit: Bool = node.log.isDiskFull || node.store.hasCorruptionAlarm(node.id)
         return isUnfit || rivals.contains { $0 > node.leaderPriority } ? .deferred : .first
     }
 
@@ -210,6 +210,6 @@ extension NodeState {
 
     /// Whether the peer supports the `placement` and `leaderHold` messages.
     func announcesPlacement(to peer: MemberID) -> Bool {
-        peerProfiles[peer]?.abilities.contains(.knowsPlacement) == true
+        peerProfiles[peer]?.features.contains(.supportsPlacement) == true
     }
 }

@@ -60,7 +60,7 @@ extension NodeState {
             core.configuration.isVoter(peer.member) && connectedPeers.contains(peer.member)
                 && peer.lastContact + silence >= now && peer.match >= placements.caughtUpIndex
                 && placements.canLead(peer.member, now: now) != false
-                && !store.isInDoubt(peer.member)
+                && !store.hasCorruptionAlarm(peer.member)
         }.sorted {
             (placements.priority(of: $0.member), $0.match, $0.member)
                 > (placements.priority(of: $1.member), $1.match, $1.member)
@@ -68,7 +68,7 @@ extension NodeState {
     }
 
     /// Transfers leadership to the best voter. With equal priorities, Raft chooses the target.
-    mutating func handOverLeadership() {
+    mutating func transferLeadership() {
         let successor: MemberID? = hasUnequalPriorities ? eligibleSuccessors.first : nil
         core.step(.transferLeadership(to: successor), now: now)
     }

@@ -16,7 +16,7 @@ struct Succession {
     private var drainedTerms: [MemberID: Term] = [:]
 
     /// Whether a peer may still be waiting for this member to reject a forwarded write.
-    func owesRefusals(_ node: borrowing NodeState) -> Bool {
+    func owesRejections(_ node: borrowing NodeState) -> Bool {
         guard let own, node.now < own.endedAt + node.settings.raft.electionTimeoutMicroseconds
         else { return false }
         return node.connectedPeers.contains { drainedTerms[$0, default: 0] < own.term }
@@ -41,7 +41,7 @@ struct Succession {
 
     private func announceStepDown(in term: Term, _ node: inout NodeState) {
         for peer in node.core.configuration.voters
-        where node.peerProfiles[peer]?.abilities.contains(.hearsStepDown) == true {
+        where node.peerProfiles[peer]?.features.contains(.supportsStepDown) == true {
             node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(.steppedDown(term))))
         }
     }

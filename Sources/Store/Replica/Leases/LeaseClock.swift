@@ -119,11 +119,11 @@ struct LeaseClock {
     /// its deadline.
     mutating func hold(_ lease: Int64, for receivedAt: Microseconds, until deadline: Microseconds) {
         let shard = LeaseShard.of(lease)
-        guard let place = items.shards[shard].index(forKey: lease) else { return }
-        var item: Item = items.shards[shard].values[place]
+        guard let index = items.shards[shard].index(forKey: lease) else { return }
+        var item: Item = items.shards[shard].values[index]
         item.hold = (receivedAt, max(item.hold?.until ?? 0, deadline + item.grantedMicroseconds))
         item.inheritedEnd = nil
-        items.shards[shard].values[place] = item
+        items.shards[shard].values[index] = item
     }
 
     /// Releases the hold of the renewal received at this time, which was denied.
@@ -162,8 +162,8 @@ struct LeaseClock {
     mutating func renew(_ lease: Int64, from start: Microseconds, now: Microseconds) -> Renewal {
         // Hash the key only once, because hashing is most of a renewal's cost here.
         let shard = LeaseShard.of(lease)
-        guard let place = items.shards[shard].index(forKey: lease) else { return .gone }
-        var item = items.shards[shard].values[place]
+        guard let index = items.shards[shard].index(forKey: lease) else { return .gone }
+        var item = items.shards[shard].values[index]
         if item.isExpiring { return .isExpiring }
         // A checkpoint that follows a later renewal covers this one as well.
         if item.renewedFrom.map({ start > $0 }) ?? true {
@@ -173,13 +173,13 @@ struct LeaseClock {
         item.deadline = max(item.deadline, now + item.grantedMicroseconds)
         item.inheritedEnd = nil
         item.release(for: start)
-        items.shards[shard].values[place] = item
+        items.shards[shard].values[index] = item
         return .renewed(seconds: item.grantedSeconds)
     }
 
     func isExpiring(_ lease: Int64) -> Bool { items[lease]?.isExpiring ?? false }
 
-    mutating func noteCheckpoint(_ lease: Int64, isPresent: Bool) {
+    mutating func setCheckpoint(_ lease: Int64, isPresent: Bool) {
         items[lease]?.hasCheckpoint = isPresent
     }
 
@@ -217,7 +217,7 @@ struct LeaseClock {
     }
 
     /// Requeues a lease that `takeDue` returned but whose expiry was not proposed.
-    mutating func putBack(_ lease: Int64) {
+    mutating func requeue(_ lease: Int64) {
         guard let item = items[lease] else { return }
         noteEnd(of: item)
         items[lease]!.isExpiring = false

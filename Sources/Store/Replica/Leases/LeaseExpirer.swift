@@ -58,7 +58,7 @@ struct LeaseExpirer {
     private mutating func loadNext(_ node: borrowing NodeState) {
         var count = 0
         for shard in isUnloaded.indices {
-            guard count < node.settings.portions.recordedLeases else {
+            guard count < node.settings.workLimits.checkpointedLeases else {
                 return Bound.leaseShards.reached()
             }
             count += load(shard: shard, node)
@@ -108,7 +108,7 @@ struct LeaseExpirer {
 
     mutating func leasesCheckpointed(_ checkpointed: [LeaseInfo]) {
         for lease in checkpointed where lease.remainingSeconds > 0 {
-            clock.noteCheckpoint(lease.id, isPresent: true)
+            clock.setCheckpoint(lease.id, isPresent: true)
         }
     }
 
@@ -117,21 +117,21 @@ struct LeaseExpirer {
         guard isActive(node) else { return }
         loadNext(node)
         proposeExpiry(
-            of: clock.takeDue(now: node.now, limit: node.settings.portions.endedLeases), &node)
+            of: clock.takeDue(now: node.now, limit: node.settings.workLimits.expiredLeases), &node)
         checkpointLeases(&node)
         checkpointWills(&node)
     }
 
     private mutating func proposeExpiry(of due: [Int64], _ node: inout NodeState) {
         guard !due.isEmpty else { return }
-        let fitting = node.store.expiryBatchCount(due, within: node.settings.portions)
-        for lease in due[fitting...] { clock.putBack(lease) }
+        let fitting = node.store.expiryBatchCount(due, within: node.settings.workLimits)
+        for lease in due[fitting...] { clock.requeue(lease) }
         let ids = Array(due[..<fitting])
         let entry = node.makeEntry(
             .leaseExpiry, LeaseExpiry(term: node.core.term, ids: ids).encode()[...])
         guard case .accepted = node.proposeHere(entry) else {
             // A leadership transfer is in progress or too much is uncommitted, so retry shortly.
-            for lease in ids { clock.putBack(lease) }
+            for lease in ids { clock.requeue(lease) }
             return clock.pause(until: node.now + Self.expiryRetryMicroseconds)
         }
     }
@@ -140,7 +140,7 @@ struct LeaseExpirer {
     static let expiryRetryMicroseconds: Microseconds = 100_000
 
     private mutating func checkpointLeases(_ node: inout NodeState) {
-        let limit = node.settings.portions.recordedLeases
+        let limit = node.settings.workLimits.checkpointedLeases
         record(clock.takeCheckpoint(now: node.now, limit: limit), &node)
     }
 
@@ -157,7 +157,7 @@ struct LeaseExpirer {
             guard let known = node.store.lease(lease), clearing[lease] == nil else { return false }
             return secondsLeft < known.grantedSeconds
         }
-        let limit = node.settings.portions.recordedLeases
+        let limit = node.settings.workLimits.checkpointedLeases
         for start in stride(from: 0, to: all.count, by: limit) {
             if start > 0 { Bound.recordedLeases.reached() }
             let part = all[start..<min(start + limit, all.count)]
@@ -166,7 +166,7 @@ struct LeaseExpirer {
             }
             node.proposeInternal(.leaseCheckpoint, LeaseCheckpoint(items: items).encode())
             // From now on, a renewal must clear the checkpoint, whether or not it has been applied.
-            for item in items { clock.noteCheckpoint(item.id, isPresent: true) }
+            for item in items { clock.setCheckpoint(item.id, isPresent: true) }
         }
     }
 
@@ -185,7 +185,7 @@ struct LeaseExpirer {
                 return false
             }
             clearing[lease] = nil
-            clock.noteCheckpoint(lease, isPresent: false)
+            clock.setCheckpoint(lease, isPresent: false)
             _ = clock.renew(lease, from: renewal, now: node.now)
             return true
         }

@@ -3,10 +3,10 @@ import KVCore
 import RaftCore
 
 /// A client's lease request that this member has forwarded to the leader.
-struct PendingLeaseCall {
+struct ForwardedLeaseRequest {
     var read: LeaseRead
     /// The leader's response, held until this member has applied its index.
-    var answer: PeerMessage.LeaseAnswer.Outcome?
+    var response: PeerMessage.LeaseResponse.Outcome?
 }
 
 /// Lease renewals and TTL queries: served on the leader, forwarded by a follower.
@@ -18,23 +18,24 @@ struct LeaseManager {
     var expirer: LeaseExpirer = LeaseExpirer()
     /// The forwarded requests, by context. Contexts start at a random number, so that a response to
     /// an earlier process of this member matches no request.
-    private var leaseCalls: WaitingCalls<PendingLeaseCall>
+    private var forwarded: DeadlineTable<ForwardedLeaseRequest>
     /// The contexts of requests with a response, keyed by the index that must be applied first.
-    private var answeredLeaseCalls = MinHeap<UInt64>()
+    private var awaitingApply = MinHeap<UInt64>()
 
-    init(firstContext: UInt64) { leaseCalls = WaitingCalls(firstNumber: firstContext) }
+    init(firstContext: UInt64) { forwarded = DeadlineTable(firstNumber: firstContext) }
 
     /// The number of requests that wait for the leader's response.
-    var pendingCount: Int { leaseCalls.count }
+    var pendingCount: Int { forwarded.count }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        min(leaseCalls.nextDeadline ?? .max, expirer.nextDeadline(node))
+        min(forwarded.nextDeadline ?? .max, expirer.nextDeadline(node))
     }
 
     // MARK: - Requests
 
     mutating func accept(
-        _ request: ClientRequest, purpose: PeerMessage.LeaseCall.Purpose, _ node: inout NodeState,
+        _ request: ClientRequest, purpose: PeerMessage.LeaseRequest.Purpose,
+        _ node: inout NodeState,
         _ reads: inout ReadPath
     ) throws(RequestFailure) {
         let body = request.body[...]
@@ -71,7 +72,8 @@ struct LeaseManager {
     /// Forwards a client's lease request to the leader, now or once there is one.
     private mutating func forward(_ read: LeaseRead, _ node: inout NodeState) {
         send(
-            read, context: leaseCalls.add(PendingLeaseCall(read: read), deadline: read.deadline),
+            read,
+            context: forwarded.add(ForwardedLeaseRequest(read: read), deadline: read.deadline),
             &node)
     }
 
@@ -79,30 +81,30 @@ struct LeaseManager {
         guard let leader = node.core.leader, node.canForward else { return }
         // Always send the user, because the leader may have enabled authentication before this
         // member has.
-        let knowsUsers = node.peerProfiles[leader]?.abilities.contains(.knowsUsers) ?? false
-        let call = PeerMessage.LeaseCall(
+        let knowsUsers = node.peerProfiles[leader]?.features.contains(.supportsUsers) ?? false
+        let call = PeerMessage.LeaseRequest(
             context: context, purpose: read.purpose, lease: read.lease,
             principal: knowsUsers ? read.principal : nil)
-        node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.leaseCall(call))))
+        node.effects.append(.sendPeer(to: leader, frame: PeerCodec.encode(.leaseRequest(call))))
     }
 
     /// Resends the pending requests after a leader change. Renewals and queries are idempotent.
     mutating func resendPending(_ node: inout NodeState, _ reads: inout ReadPath) {
-        for context in leaseCalls.numbers {
-            guard let pending = leaseCalls[context], pending.answer == nil else { continue }
+        for context in forwarded.numbers {
+            guard let pending = forwarded[context], pending.response == nil else { continue }
             var read = pending.read
             guard node.core.isLeader else {
                 send(read, context: context, &node)
                 continue
             }
-            _ = leaseCalls.remove(context)
+            _ = forwarded.remove(context)
             read.receivedAt = node.now
             receive(read, node, &reads)
         }
     }
 
     mutating func acceptForwarded(
-        _ call: PeerMessage.LeaseCall, from peer: MemberID, _ node: inout NodeState,
+        _ call: PeerMessage.LeaseRequest, from peer: MemberID, _ node: inout NodeState,
         _ reads: inout ReadPath
     ) {
         guard node.core.isLeader else {
@@ -121,7 +123,7 @@ struct LeaseManager {
     ) {
         guard node.core.isLeader else {
             if case .member = read.caller {
-                answer(read, .notLeader, &node)
+                respond(read, .notLeader, &node)
             } else {
                 forward(read, &node)
             }
@@ -140,7 +142,7 @@ struct LeaseManager {
             }
         } catch {
             if read.purpose == .renew { expirer.clock.release(read.lease, for: read.receivedAt) }
-            answer(read, .refused(error), &node)
+            respond(read, .rejected(error), &node)
         }
     }
 
@@ -149,11 +151,11 @@ struct LeaseManager {
     ) {
         switch expirer.clock.renew(read.lease, from: read.receivedAt, now: node.now) {
         case .renewed(let seconds):
-            answer(
+            respond(
                 read,
                 .alive(secondsLeft: seconds, granted: seconds, index: node.store.appliedIndex),
                 &node)
-        case .gone: answer(read, .gone(index: node.store.appliedIndex), &node)
+        case .gone: respond(read, .gone(index: node.store.appliedIndex), &node)
         case .isExpiring: reads.pending.putAside(read, node)
         case .hasCheckpoint:
             guard expirer.clearCheckpoint(for: read, &node) else {
@@ -171,9 +173,9 @@ struct LeaseManager {
             return reads.pending.putAside(read, node)
         }
         guard let lease = node.store.lease(read.lease) else {
-            return answer(read, .gone(index: node.store.appliedIndex), &node)
+            return respond(read, .gone(index: node.store.appliedIndex), &node)
         }
-        answer(
+        respond(
             read,
             .alive(
                 secondsLeft: expirer.clock.secondsLeft(lease.id, now: node.now) ?? 0,
@@ -182,8 +184,8 @@ struct LeaseManager {
 
     // MARK: - Responses
 
-    private func answer(
-        _ read: LeaseRead, _ outcome: PeerMessage.LeaseAnswer.Outcome, _ node: inout NodeState
+    private func respond(
+        _ read: LeaseRead, _ outcome: PeerMessage.LeaseResponse.Outcome, _ node: inout NodeState
     ) {
         switch read.caller {
         case .client(let request, let wantsKeys):
@@ -193,22 +195,22 @@ struct LeaseManager {
     }
 
     private func reply(
-        _ outcome: PeerMessage.LeaseAnswer.Outcome, to peer: MemberID, context: UInt64,
+        _ outcome: PeerMessage.LeaseResponse.Outcome, to peer: MemberID, context: UInt64,
         _ node: inout NodeState
     ) {
-        let answer = PeerMessage.LeaseAnswer(context: context, outcome: outcome)
-        node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(.leaseAnswer(answer))))
+        let response = PeerMessage.LeaseResponse(context: context, outcome: outcome)
+        node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(.leaseResponse(response))))
     }
 
-    mutating func leaseAnswered(_ answer: PeerMessage.LeaseAnswer, _ node: inout NodeState) {
-        guard let pending = leaseCalls[answer.context], pending.answer == nil else { return }
-        switch answer.outcome {
-        case .refused(let error):
-            guard let request = leaseCalls.remove(answer.context)?.read.request else { return }
+    mutating func handleResponse(_ response: PeerMessage.LeaseResponse, _ node: inout NodeState) {
+        guard let pending = forwarded[response.context], pending.response == nil else { return }
+        switch response.outcome {
+        case .rejected(let error):
+            guard let request = forwarded.remove(response.context)?.read.request else { return }
             node.fail(request, error, detail: "")
         case .alive(_, _, let index), .gone(let index):
-            leaseCalls.update(answer.context) { $0.answer = answer.outcome }
-            answeredLeaseCalls.push(index, answer.context)
+            forwarded.update(response.context) { $0.response = response.outcome }
+            awaitingApply.push(index, response.context)
             serveApplied(&node)
         case .notLeader:
             break  // The request is resent once a leader is known.
@@ -216,26 +218,28 @@ struct LeaseManager {
     }
 
     mutating func serveApplied(_ node: inout NodeState) {
-        while let first = answeredLeaseCalls.first, first.key <= node.store.appliedIndex {
-            answeredLeaseCalls.popFirst()
-            serveLeaseAnswer(first.value, &node)
+        while let first = awaitingApply.first, first.key <= node.store.appliedIndex {
+            awaitingApply.popFirst()
+            serveForwarded(first.value, &node)
         }
     }
 
-    private mutating func serveLeaseAnswer(_ context: UInt64, _ node: inout NodeState) {
-        guard let pending = leaseCalls.remove(context), let outcome = pending.answer else { return }
-        answer(pending.read, outcome, &node)
+    private mutating func serveForwarded(_ context: UInt64, _ node: inout NodeState) {
+        guard let pending = forwarded.remove(context), let outcome = pending.response else {
+            return
+        }
+        respond(pending.read, outcome, &node)
     }
 
     private func respondToClient(
         _ request: RequestID, _ read: LeaseRead, wantsKeys: Bool,
-        _ outcome: PeerMessage.LeaseAnswer.Outcome, _ node: inout NodeState
+        _ outcome: PeerMessage.LeaseResponse.Outcome, _ node: inout NodeState
     ) {
         let alive: (secondsLeft: Int64, granted: Int64)?
         switch outcome {
         case .alive(let secondsLeft, let granted, _): alive = (secondsLeft, granted)
         case .gone: alive = nil
-        case .refused(let error): return node.fail(request, error, detail: "")
+        case .rejected(let error): return node.fail(request, error, detail: "")
         case .notLeader: preconditionFailure("a notLeader response must be retried")
         }
         var message: [UInt8] = []
@@ -262,7 +266,7 @@ struct LeaseManager {
     }
 
     mutating func failExpired(_ node: inout NodeState) {
-        while let (pending, _) = leaseCalls.removeExpired(now: node.now) {
+        while let (pending, _) = forwarded.removeExpired(now: node.now) {
             if let request = pending.read.request { failTimedOut(request, &node) }
         }
     }

@@ -34,7 +34,7 @@ struct WillCheckpoints {
         guard var current = round.take() ?? beginRound(node) else { return [] }
         var leases: [Int64] = []
         while current.shard < LeaseShard.count,
-            leases.count < node.settings.portions.recordedLeases
+            leases.count < node.settings.workLimits.checkpointedLeases
         {
             leases += node.store.leasesWithWills(inShard: current.shard)
             current.shard += 1

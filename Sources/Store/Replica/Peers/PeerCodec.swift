@@ -18,14 +18,14 @@ package enum PeerCodec {
         case readIndexRequest = 10
         case readIndexResponse = 11
         case forward = 32
-        case forwardRefused = 33
-        case leaseCall = 34
-        case leaseAnswer = 35
-        case memberCall = 36
-        case memberRefused = 37
-        case forwardRefusedWithReason = 38
-        case stateWanted = 39
-        case leaseCallByUser = 40
+        case forwardRejected = 33
+        case leaseRequest = 34
+        case leaseResponse = 35
+        case memberRequest = 36
+        case memberRejected = 37
+        case forwardRejectedWithReason = 38
+        case snapshotRequest = 39
+        case leaseRequestByUser = 40
         case placement = 41
         case leaderHold = 42
         case steppedDown = 43
@@ -46,34 +46,34 @@ package enum PeerCodec {
             frame.append(littleEndian: term)
             frame.append(littleEndian: UInt32(envelopes.count))
             for envelope in envelopes { frame.append(lengthPrefixed: envelope) }
-        case .forwardRefused(let refusal):
-            if let reason = refusal.reason {
-                frame.append(Tag.forwardRefusedWithReason.rawValue)
+        case .forwardRejected(let rejection):
+            if let reason = rejection.reason {
+                frame.append(Tag.forwardRejectedWithReason.rawValue)
                 frame.append(littleEndian: reason.term)
-                frame.append(reason.hasNoRoom)
+                frame.append(reason.isDiskFull)
             } else {
-                frame.append(Tag.forwardRefused.rawValue)
+                frame.append(Tag.forwardRejected.rawValue)
             }
-            frame.append(littleEndian: UInt32(refusal.sequences.count))
-            for sequence in refusal.sequences { frame.append(littleEndian: sequence) }
-        case .leaseCall(let call):
-            frame.append((call.principal == nil ? Tag.leaseCall : .leaseCallByUser).rawValue)
+            frame.append(littleEndian: UInt32(rejection.sequences.count))
+            for sequence in rejection.sequences { frame.append(littleEndian: sequence) }
+        case .leaseRequest(let call):
+            frame.append((call.principal == nil ? Tag.leaseRequest : .leaseRequestByUser).rawValue)
             frame.append(littleEndian: call.context)
             frame.append(call.purpose.rawValue)
             frame.append(littleEndian: call.lease)
             if let principal = call.principal {
-                frame.append(littleEndian: principal.provenAt)
+                frame.append(littleEndian: principal.authRevision)
                 frame.append(lengthPrefixed: principal.name)
             }
-        case .leaseAnswer(let answer): encode(answer, into: &frame)
-        case .memberCall(let call):
-            frame.append(Tag.memberCall.rawValue)
+        case .leaseResponse(let response): encode(response, into: &frame)
+        case .memberRequest(let call):
+            frame.append(Tag.memberRequest.rawValue)
             frame.append(littleEndian: call.boot)
             frame.append(littleEndian: call.sequence)
             frame.append(call.kind.rawValue)
             frame.append(lengthPrefixed: call.body)
-        case .stateWanted(let index):
-            frame.append(Tag.stateWanted.rawValue)
+        case .snapshotRequest(let index):
+            frame.append(Tag.snapshotRequest.rawValue)
             frame.append(littleEndian: index)
         case .placement(let placement, let canLead):
             frame += [Tag.placement.rawValue, placement.leaderPriority]
@@ -85,8 +85,8 @@ package enum PeerCodec {
         case .steppedDown(let term):
             frame.append(Tag.steppedDown.rawValue)
             frame.append(littleEndian: term)
-        case .memberRefused(let sequence, let code, let message):
-            frame.append(Tag.memberRefused.rawValue)
+        case .memberRejected(let sequence, let code, let message):
+            frame.append(Tag.memberRejected.rawValue)
             frame.append(littleEndian: sequence)
             frame.append(code)
             frame.append(lengthPrefixed: message.utf8)
@@ -95,11 +95,11 @@ package enum PeerCodec {
     }
 
     private static func encode(
-        _ answer: PeerMessage.LeaseAnswer, into frame: inout [UInt8]
+        _ response: PeerMessage.LeaseResponse, into frame: inout [UInt8]
     ) {
-        frame.append(Tag.leaseAnswer.rawValue)
-        frame.append(littleEndian: answer.context)
-        switch answer.outcome {
+        frame.append(Tag.leaseResponse.rawValue)
+        frame.append(littleEndian: response.context)
+        switch response.outcome {
         case .alive(let secondsLeft, let granted, let index):
             frame.append(0)
             frame.append(littleEndian: secondsLeft)
@@ -109,7 +109,7 @@ package enum PeerCodec {
             frame.append(1)
             frame.append(littleEndian: index)
         case .notLeader: frame.append(2)
-        case .refused(let error):
+        case .rejected(let error):
             frame.append(3)
             frame.append(UInt8(error.code.rawValue))
             frame.append(lengthPrefixed: error.message.utf8)
@@ -231,7 +231,7 @@ package enum PeerCodec {
                 [UInt8](try reader.lengthPrefixed())
             }
             return .forward(term: term, envelopes: envelopes)
-        case .stateWanted: return .stateWanted(from: try reader.number())
+        case .snapshotRequest: return .snapshotRequest(from: try reader.number())
         case .placement:
             let (priority, canLead): (UInt8, Bool) = (try reader.integer(), try reader.bool())
             return .placement(
@@ -239,40 +239,40 @@ package enum PeerCodec {
                 canLead: canLead)
         case .leaderHold: return .leaderHold(try reader.number())
         case .steppedDown: return .steppedDown(try reader.number())
-        case .forwardRefused: return .forwardRefused(try decodeRefusal(&reader, reason: nil))
-        case .forwardRefusedWithReason:
+        case .forwardRejected: return .forwardRejected(try decodeRejection(&reader, reason: nil))
+        case .forwardRejectedWithReason:
             let term = try reader.number()
-            let hasNoRoom = try reader.bool()
-            return .forwardRefused(
-                try decodeRefusal(&reader, reason: .init(term: term, hasNoRoom: hasNoRoom)))
-        case .leaseCall, .leaseCallByUser:
+            let isDiskFull = try reader.bool()
+            return .forwardRejected(
+                try decodeRejection(&reader, reason: .init(term: term, isDiskFull: isDiskFull)))
+        case .leaseRequest, .leaseRequestByUser:
             let context = try reader.integer(UInt64.self)
             guard
-                let purpose = PeerMessage.LeaseCall.Purpose(
+                let purpose = PeerMessage.LeaseRequest.Purpose(
                     rawValue: try reader.integer(UInt8.self))
             else { throw MalformedBytes("unknown kind of lease request") }
-            var call = PeerMessage.LeaseCall(
+            var call = PeerMessage.LeaseRequest(
                 context: context, purpose: purpose, lease: try reader.integer(Int64.self))
-            if tag == .leaseCallByUser {
-                let provenAt = try reader.integer(UInt64.self)
+            if tag == .leaseRequestByUser {
+                let authRevision = try reader.integer(UInt64.self)
                 call.principal = Principal(
-                    name: [UInt8](try reader.lengthPrefixed()), provenAt: provenAt)
+                    name: [UInt8](try reader.lengthPrefixed()), authRevision: authRevision)
             }
-            return .leaseCall(call)
-        case .leaseAnswer: return .leaseAnswer(try decodeLeaseAnswer(&reader))
-        case .memberCall:
+            return .leaseRequest(call)
+        case .leaseResponse: return .leaseResponse(try decodeLeaseResponse(&reader))
+        case .memberRequest:
             let (boot, sequence) = (
                 try reader.integer(UInt64.self), try reader.integer(UInt64.self)
             )
             guard let kind = MembershipChange.Kind(rawValue: try reader.integer()) else {
                 throw MalformedBytes("unknown kind of membership change")
             }
-            return .memberCall(
+            return .memberRequest(
                 .init(
                     boot: boot, sequence: sequence, kind: kind,
                     body: [UInt8](try reader.lengthPrefixed())))
-        case .memberRefused:
-            return .memberRefused(
+        case .memberRejected:
+            return .memberRejected(
                 sequence: try reader.integer(), code: try reader.integer(),
                 message: try reader.string())
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .append,
@@ -287,9 +287,9 @@ package enum PeerCodec {
         }
     }
 
-    private static func decodeLeaseAnswer(
+    private static func decodeLeaseResponse(
         _ reader: inout ByteReader
-    ) throws(MalformedBytes) -> PeerMessage.LeaseAnswer {
+    ) throws(MalformedBytes) -> PeerMessage.LeaseResponse {
         let context = try reader.integer(UInt64.self)
         switch try reader.integer(UInt8.self) {
         case 0:
@@ -305,7 +305,7 @@ package enum PeerCodec {
             let code = GRPCStatusCode(rawValue: Int(try reader.integer(UInt8.self))) ?? .unknown
             return .init(
                 context: context,
-                outcome: .refused(EtcdError(code: code, message: try reader.string())))
+                outcome: .rejected(EtcdError(code: code, message: try reader.string())))
         case let other: throw MalformedBytes("unknown lease response \(other)")
         }
     }
@@ -335,9 +335,11 @@ package enum PeerCodec {
             let isKnown = try reader.bool()
             let index = try reader.number()
             return .readIndexResponse(context: context, index: isKnown ? index : nil)
-        case .forward, .forwardRefused, .forwardRefusedWithReason, .leaseCall, .leaseCallByUser,
-            .leaseAnswer,
-            .memberCall, .memberRefused, .stateWanted, .placement, .leaderHold, .steppedDown:
+        case .forward, .forwardRejected, .forwardRejectedWithReason, .leaseRequest,
+            .leaseRequestByUser,
+            .leaseResponse,
+            .memberRequest, .memberRejected, .snapshotRequest, .placement, .leaderHold,
+            .steppedDown:
             preconditionFailure("only Raft messages have a body")
         }
     }
@@ -382,9 +384,9 @@ package enum PeerCodec {
             commitIndex: commitIndex, round: round)
     }
 
-    private static func decodeRefusal(
-        _ reader: inout ByteReader, reason: PeerMessage.ForwardRefusal.Reason?
-    ) throws(MalformedBytes) -> PeerMessage.ForwardRefusal {
+    private static func decodeRejection(
+        _ reader: inout ByteReader, reason: PeerMessage.ForwardRejection.Reason?
+    ) throws(MalformedBytes) -> PeerMessage.ForwardRejection {
         let sequences = try reader.list(elementBytes: 8) { reader throws(MalformedBytes) in
             try reader.integer(UInt64.self)
         }

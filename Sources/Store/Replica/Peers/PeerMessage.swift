@@ -12,30 +12,30 @@ package enum PeerMessage: Equatable, Sendable {
     /// Writes for the leader to propose, but only in this term.
     case forward(term: Term, envelopes: [[UInt8]])
     /// Forwarded writes that were not proposed, and may be retried.
-    case forwardRefused(ForwardRefusal)
+    case forwardRejected(ForwardRejection)
     /// A lease renewal or TTL query for the leader.
-    case leaseCall(LeaseCall)
+    case leaseRequest(LeaseRequest)
     /// The response to a lease request.
-    case leaseAnswer(LeaseAnswer)
+    case leaseResponse(LeaseResponse)
 
     /// A membership request, from which the leader computes the new configuration. Sent only to
-    /// peers with `PeerAbilities.changesMembers`.
-    case memberCall(MemberCall)
+    /// peers with `PeerFeatures.changesMembers`.
+    case memberRequest(MemberRequest)
     /// The error with which the leader rejected a membership request.
-    case memberRefused(sequence: UInt64, code: UInt8, message: String)
+    case memberRejected(sequence: UInt64, code: UInt8, message: String)
 
     /// Requests a snapshot at this index or later, because the sender's own state is corrupt.
-    case stateWanted(from: LogIndex)
+    case snapshotRequest(from: LogIndex)
 
     /// The sender's zone and priority, and whether it is fit to lead now. Like `leaderHold`, it is
-    /// sent only to peers with `PeerAbilities.knowsPlacement`.
+    /// sent only to peers with `PeerFeatures.supportsPlacement`.
     case placement(MemberPlacement, canLead: Bool)
     /// An operator has chosen the receiver to lead this term, whatever its priority.
     case leaderHold(Term)
-    /// The sender led this term, and has stepped down. Only for `PeerAbilities.hearsStepDown`.
+    /// The sender led this term, and has stepped down. Only for `PeerFeatures.supportsStepDown`.
     case steppedDown(Term)
 
-    package struct ForwardRefusal: Equatable, Sendable {
+    package struct ForwardRejection: Equatable, Sendable {
         /// The sequence numbers of the rejected writes.
         package var sequences: [UInt64]
         /// The term that the writes were forwarded for, and whether the leader's disk is full, in
@@ -49,23 +49,23 @@ package enum PeerMessage: Equatable, Sendable {
 
         package struct Reason: Equatable, Sendable {
             package var term: Term
-            package var hasNoRoom: Bool
+            package var isDiskFull: Bool
 
-            package init(term: Term, hasNoRoom: Bool) {
+            package init(term: Term, isDiskFull: Bool) {
                 self.term = term
-                self.hasNoRoom = hasNoRoom
+                self.isDiskFull = isDiskFull
             }
         }
     }
 
-    package struct MemberCall: Equatable, Sendable {
+    package struct MemberRequest: Equatable, Sendable {
         package var boot: UInt64
         package var sequence: UInt64
         package var kind: MembershipChange.Kind
         package var body: [UInt8]
     }
 
-    package struct LeaseCall: Equatable, Sendable {
+    package struct LeaseRequest: Equatable, Sendable {
         package enum Purpose: UInt8, Sendable {
             case renew = 0
             case query = 1
@@ -86,7 +86,7 @@ package enum PeerMessage: Equatable, Sendable {
         }
     }
 
-    package struct LeaseAnswer: Equatable, Sendable {
+    package struct LeaseResponse: Equatable, Sendable {
         package enum Outcome: Equatable, Sendable {
             /// The remaining and the granted TTL, valid once `index` is applied.
             case alive(secondsLeft: Int64, granted: Int64, index: LogIndex)
@@ -95,7 +95,7 @@ package enum PeerMessage: Equatable, Sendable {
             /// The recipient of the request is not the leader.
             case notLeader
             /// The caller lacks permission.
-            case refused(EtcdError)
+            case rejected(EtcdError)
         }
         package var context: UInt64
         package var outcome: Outcome
@@ -103,7 +103,7 @@ package enum PeerMessage: Equatable, Sendable {
 }
 
 /// The features that a member supports beyond those of the first release.
-public struct PeerAbilities: OptionSet, Equatable, Sendable {
+public struct PeerFeatures: OptionSet, Equatable, Sendable {
     /// One bit per feature, as sent in the response to a hello.
     public let rawValue: UInt32
 
@@ -111,44 +111,46 @@ public struct PeerAbilities: OptionSet, Equatable, Sendable {
     public init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// The member accepts forwarded membership requests.
-    public static let changesMembers = PeerAbilities(rawValue: 1)
+    public static let changesMembers = PeerFeatures(rawValue: 1)
     /// The member supports cluster version 2, and rejections of forwarded writes with a reason.
-    public static let followsRules = PeerAbilities(rawValue: 2)
+    public static let supportsClusterVersion = PeerFeatures(rawValue: 2)
     /// The member responds to echo requests, which measure the round-trip time.
-    public static let echoes = PeerAbilities(rawValue: 4)
+    public static let echoes = PeerFeatures(rawValue: 4)
     /// The member supports cluster version 3: users and roles.
-    public static let knowsUsers = PeerAbilities(rawValue: 8)
+    public static let supportsUsers = PeerFeatures(rawValue: 8)
     /// The member supports cluster version 4: the change history and last wills.
-    public static let remembers = PeerAbilities(rawValue: 16)
+    public static let supportsChangeHistory = PeerFeatures(rawValue: 16)
     /// The member supports cluster version 5.
-    public static let checksIndirectPermissions = PeerAbilities(rawValue: 32)
+    public static let checksIndirectPermissions = PeerFeatures(rawValue: 32)
     /// The member supports cluster version 6.
-    public static let purgesAndValidatesDocuments = PeerAbilities(rawValue: 64)
+    public static let purgesAndValidatesDocuments = PeerFeatures(rawValue: 64)
     /// The member supports zones and leader priorities.
-    public static let knowsPlacement: PeerAbilities = PeerAbilities(rawValue: 128)
+    public static let supportsPlacement: PeerFeatures = PeerFeatures(rawValue: 128)
     /// The member supports cluster version 7.
-    public static let revokesTokens: PeerAbilities = PeerAbilities(rawValue: 256)
+    public static let revokesTokens: PeerFeatures = PeerFeatures(rawValue: 256)
     /// The member campaigns immediately when its leader announces that it has stepped down.
-    public static let hearsStepDown: PeerAbilities = PeerAbilities(rawValue: 512)
+    public static let supportsStepDown: PeerFeatures = PeerFeatures(rawValue: 512)
     /// All features of this release.
-    public static let all: PeerAbilities = [
-        .changesMembers, .followsRules, .echoes, .knowsUsers, .remembers,
-        .checksIndirectPermissions, .purgesAndValidatesDocuments, .knowsPlacement, .revokesTokens,
-        .hearsStepDown,
+    public static let all: PeerFeatures = [
+        .changesMembers, .supportsClusterVersion, .echoes, .supportsUsers, .supportsChangeHistory,
+        .checksIndirectPermissions, .purgesAndValidatesDocuments, .supportsPlacement,
+        .revokesTokens,
+        .supportsStepDown,
     ]
 
     /// The highest cluster version that the member supports.
-    public var rulesVersion: UInt32 {
-        if contains(.revokesTokens) { return ClusterRules.versionWithTokenRevocation }
+    public var clusterVersion: UInt32 {
+        if contains(.revokesTokens) { return ClusterVersionRecord.versionWithTokenRevocation }
         if contains(.purgesAndValidatesDocuments) {
-            return ClusterRules.versionWithPurgeAndDocumentRules
+            return ClusterVersionRecord.versionWithPurgeAndDocumentRules
         }
         if contains(.checksIndirectPermissions) {
-            return ClusterRules.versionWithIndirectPermissions
+            return ClusterVersionRecord.versionWithIndirectPermissions
         }
-        if contains(.remembers) { return ClusterRules.versionWithMemory }
-        if contains(.knowsUsers) { return ClusterRules.versionWithUsers }
-        return contains(.followsRules) ? ClusterRules.versionWithRules : ClusterRules.firstVersion
+        if contains(.supportsChangeHistory) { return ClusterVersionRecord.versionWithChangeHistory }
+        if contains(.supportsUsers) { return ClusterVersionRecord.versionWithUsers }
+        return contains(.supportsClusterVersion)
+            ? ClusterVersionRecord.versionWithReplicatedQuota : ClusterVersionRecord.firstVersion
     }
 }
 

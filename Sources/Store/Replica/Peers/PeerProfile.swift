@@ -1,16 +1,16 @@
 /// The features and quota that a member reports when a peer connects to it.
 public struct PeerProfile: Equatable, Sendable {
     /// The features that the member supports.
-    public var abilities: PeerAbilities
+    public var features: PeerFeatures
     /// The member's configured quota, or nil if it does not report one.
     public var quotaBytes: UInt64?
 
     /// Creates a profile.
-    public init(abilities: PeerAbilities, quotaBytes: UInt64?) {
-        self.abilities = abilities
+    public init(features: PeerFeatures, quotaBytes: UInt64?) {
+        self.features = features
         self.quotaBytes = quotaBytes
     }
 
     /// The profile of the first release (`00d0c9c`), which reports nothing.
-    public static let first = PeerProfile(abilities: [], quotaBytes: nil)
+    public static let first = PeerProfile(features: [], quotaBytes: nil)
 }

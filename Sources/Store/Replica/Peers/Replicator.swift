@@ -10,7 +10,7 @@ struct Replicator {
         let append: Message.Append
         let frame: [UInt8]
 
-        func says(_ append: Message.Append, in term: Term) -> Bool {
+        func matches(_ append: Message.Append, in term: Term) -> Bool {
             term == self.term && append == self.append
         }
     }
@@ -104,7 +104,7 @@ struct Replicator {
             return PeerCodec.encode(.raft(message, entryBytes: []))
         }
         // Avoid `if let`, which would copy the append.
-        if lastAppend?.says(append, in: message.term) == true { return lastAppend?.frame }
+        if lastAppend?.matches(append, in: message.term) == true { return lastAppend?.frame }
         var entryBytes: [[UInt8]] = []
         entryBytes.reserveCapacity(append.entries.count)
         for index in append.previous.index + 1...append.lastIndex {

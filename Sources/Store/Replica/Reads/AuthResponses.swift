@@ -2,7 +2,7 @@ import EtcdWire
 import KVCore
 
 /// The kinds of requests about users and roles.
-public enum AuthCall: Equatable, Sendable {
+public enum AuthRequestKind: Equatable, Sendable {
     /// Changes users or roles. The body is an `AuthEntry`.
     case change
     /// Auth.AuthStatus.
@@ -24,17 +24,17 @@ public enum AuthCall: Equatable, Sendable {
 
 extension NodeState {
     mutating func serve(
-        _ call: AuthCall, _ body: [UInt8], for request: RequestID, by principal: Principal?
+        _ call: AuthRequestKind, _ body: [UInt8], for request: RequestID, by principal: Principal?
     ) {
         do throws(EtcdError) {
-            respond(request, try answer(to: call, body, by: principal))
+            respond(request, try response(to: call, body, by: principal))
         } catch {
             fail(request, error, detail: "")
         }
     }
 
-    private func answer(
-        to call: AuthCall, _ body: [UInt8], by principal: Principal?
+    private func response(
+        to call: AuthRequestKind, _ body: [UInt8], by principal: Principal?
     ) throws(EtcdError) -> [UInt8] {
         var message = header()
         switch call {
@@ -48,16 +48,16 @@ extension NodeState {
             WireWriter.appendBool(2, store.isAuthEnabled, to: &message)
             WireWriter.appendUInt64(3, store.auth.revision, to: &message)
         case .user:
-            let name = try NameFields(body).first
-            try store.checkQuestion(aboutUser: name, by: principal)
+            let name = try AuthRequestFields(body).first
+            try store.checkQuery(aboutUser: name, by: principal)
             guard let user = store.auth.user(name) else { throw .userNotFound }
             for role in user.roles { WireWriter.appendBytes(2, role[...], to: &message) }
         case .users:
             try store.checkRoot(principal)
             for name in store.auth.userNames { WireWriter.appendBytes(2, name[...], to: &message) }
         case .role:
-            let name = try NameFields(body).first
-            try store.checkQuestion(aboutRole: name, by: principal)
+            let name = try AuthRequestFields(body).first
+            try store.checkQuery(aboutRole: name, by: principal)
             guard let permissions = store.auth.permissions(ofRole: name) else {
                 throw .roleNotFound
             }
@@ -77,7 +77,7 @@ extension NodeState {
 
     /// Returns the error that denies a caller according to this member's state, or nil if the
     /// caller is allowed.
-    func refusal(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
+    func authorizationError(of principal: Principal?, needsRoot: Bool) -> EtcdError? {
         do throws(EtcdError) {
             try needsRoot ? store.checkRoot(principal) : store.checkUser(principal)
             return nil

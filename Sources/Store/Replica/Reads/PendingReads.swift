@@ -13,10 +13,10 @@ struct PendingRead {
         /// The alarms of one kind, or all of them.
         case alarms(Alarm.Kind?)
         case barrier
-        case auth(AuthCall, body: [UInt8])
-        case memory(MemoryCall, body: [UInt8])
+        case auth(AuthRequestKind, body: [UInt8])
+        case extensionRequest(ExtensionRequest, body: [UInt8])
         /// A request of any kind that must be authorized against up-to-date state.
-        case call(Shared<ClientRequest>)
+        case admission(Shared<ClientRequest>)
         /// The next watch on this stream, which this member's own state denied.
         case watch(WatchStreamID)
         /// A lease request that this member serves as the leader.
@@ -45,12 +45,12 @@ struct LeaseRead {
         /// The member that forwarded the request, with its context for it.
         case member(MemberID, context: UInt64)
     }
-    var purpose: PeerMessage.LeaseCall.Purpose
+    var purpose: PeerMessage.LeaseRequest.Purpose
     var lease: Int64
     var caller: Caller
     var principal: Principal?
     var receivedAt: Microseconds
-    var deadline: CallDeadline
+    var deadline: RequestDeadline
 
     /// The request's ID, if a client sent it directly to this member.
     var request: RequestID? {
@@ -63,7 +63,7 @@ struct LeaseRead {
 /// confirmed for an index. Lease requests may also be deferred before the first stage, or wait for
 /// an entry after the last.
 struct PendingReads {
-    private struct Question {
+    private struct IndexRequest {
         var context: UInt64
         var reads: [UInt64]
     }
@@ -73,14 +73,14 @@ struct PendingReads {
         var time: Microseconds
         var reads: [UInt64]
     }
-    private var calls = WaitingCalls<PendingRead>(firstNumber: 1)
+    private var requests = DeadlineTable<PendingRead>(firstNumber: 1)
     /// The number of each client read, by request ID. Lease requests are not included.
     private var numbers = NumberedRing<UInt64>(firstNumber: 1)
     // These hold read numbers. A cancelled read is skipped when its turn comes.
     private(set) var fresh: [UInt64] = []
     private var putAside: [UInt64] = []
-    private var asked: [Question] = []
-    private var refused: [UInt64] = []
+    private var inFlight: [IndexRequest] = []
+    private var rejected: [UInt64] = []
     private var confirmed: [Confirmation] = []
     /// The confirmed lease requests, keyed by the index that must be applied before they are
     /// retried.
@@ -91,7 +91,7 @@ struct PendingReads {
     /// When the round of the reads in `ready` was confirmed.
     private(set) var readySince: Microseconds = 0
     /// The deadline of the read that `popReady` returned last.
-    private(set) var readyDeadline: CallDeadline = CallDeadline(time: 0, isClients: false)
+    private(set) var readyDeadline: RequestDeadline = RequestDeadline(time: 0, isSetByClient: false)
     private var nextContext: UInt64
     /// When to retry the read index requests without a response, because a message may have been
     /// lost.
@@ -99,29 +99,29 @@ struct PendingReads {
     /// Whether a read index request is due even without new reads.
     private var needsRetry = false
     /// When to retry the rejected read index requests.
-    private var refusedRetryAt: Microseconds = .max
-    private var refusalPause = Self.firstRefusalPauseMicroseconds
+    private var rejectedRetryAt: Microseconds = .max
+    private var rejectionBackoff = Self.initialBackoffMicroseconds
 
     /// The delay before a read index request without a response is retried.
     static let retryMicroseconds: Microseconds = 500_000
     /// The backoff after a leader's first rejection. It doubles up to `retryMicroseconds`. Fast
     /// retries would not help: a leader that stepped down cannot confirm reads in its term, and an
     /// overloaded one would only get more load.
-    static let firstRefusalPauseMicroseconds: Microseconds = 20_000
+    static let initialBackoffMicroseconds: Microseconds = 20_000
 
     /// - Parameter firstContext: A random number, so that a response to an earlier process of this
     ///   member matches no request.
     init(firstContext: UInt64) { nextContext = firstContext }
 
     /// The number of pending reads.
-    var count: Int { calls.count }
+    var count: Int { requests.count }
 
     mutating func add(
         _ request: RequestID, _ kind: consuming PendingRead.Kind, by principal: Principal? = nil,
-        client: ClientID = 0, deadline: CallDeadline
+        client: ClientID = 0, deadline: RequestDeadline
     ) {
         let read = PendingRead(request: request, kind: kind, principal: principal, client: client)
-        let number = calls.add(read, deadline: deadline)
+        let number = requests.add(read, deadline: deadline)
         numbers.insert(number, at: request)
         fresh.append(number)
     }
@@ -137,16 +137,16 @@ struct PendingReads {
 
     /// Adds a watch that this member's possibly stale state has denied.
     mutating func add(
-        watchOn stream: WatchStreamID, by principal: Principal?, deadline: CallDeadline
+        watchOn stream: WatchStreamID, by principal: Principal?, deadline: RequestDeadline
     ) {
         let read = PendingRead(request: nil, kind: .watch(stream), principal: principal)
-        fresh.append(calls.add(read, deadline: deadline))
+        fresh.append(requests.add(read, deadline: deadline))
     }
 
     /// Adds a lease request. Lease requests are never cancelled.
     mutating func add(_ lease: LeaseRead) {
         let call = PendingRead(request: lease.request, kind: .lease(lease))
-        fresh.append(calls.add(call, deadline: lease.deadline))
+        fresh.append(requests.add(call, deadline: lease.deadline))
     }
 
     /// Adds a lease request that waits for `resume` before it joins a round.
@@ -174,16 +174,16 @@ struct PendingReads {
     /// Removes a read that its client has cancelled, if it is pending.
     mutating func cancel(_ request: RequestID) {
         guard let number = numbers.remove(request) else { return }
-        _ = calls.remove(number)
-        forgetRemoved(&fresh)
-        forgetRemoved(&refused)
+        _ = requests.remove(number)
+        sweepRemoved(&fresh)
+        sweepRemoved(&rejected)
     }
 
     /// Sweeps out cancelled reads, which would otherwise accumulate while there is no leader.
-    private func forgetRemoved(_ reads: inout [UInt64]) {
-        guard reads.count > 2 * calls.count + 64 else { return }
+    private func sweepRemoved(_ reads: inout [UInt64]) {
+        guard reads.count > 2 * requests.count + 64 else { return }
         Bound.cancelledReadsSwept.reached()
-        reads.removeAll { calls[$0] == nil }
+        reads.removeAll { requests[$0] == nil }
     }
 
     /// Assigns one context to all new reads, or returns nil if no request is due.
@@ -193,7 +193,7 @@ struct PendingReads {
         let context = nextContext
         nextContext &+= 1
         let count = fresh.count
-        asked.append(Question(context: context, reads: fresh))
+        inFlight.append(IndexRequest(context: context, reads: fresh))
         fresh.removeAll(keepingCapacity: true)
         retryAt = min(retryAt, now + Self.retryMicroseconds)
         return (context, count)
@@ -203,51 +203,51 @@ struct PendingReads {
     mutating func confirm(context: UInt64, index: LogIndex, now: Microseconds) {
         guard let position = position(of: context) else { return }
         for _ in 0...position {
-            confirmed.append(Confirmation(index: index, time: now, reads: takeQuestion(at: 0)))
+            confirmed.append(Confirmation(index: index, time: now, reads: takeRequest(at: 0)))
         }
-        refusalPause = Self.firstRefusalPauseMicroseconds
+        rejectionBackoff = Self.initialBackoffMicroseconds
     }
 
     /// Handles a rejection by a member that is not the leader or is overloaded. The reads are
     /// retried after a backoff, or immediately when another leader is known.
     mutating func fail(context: UInt64, now: Microseconds) {
         guard let position = position(of: context) else { return }
-        refused += takeQuestion(at: position)
-        guard refusedRetryAt == .max else { return }
-        refusedRetryAt = now + refusalPause
-        refusalPause = min(2 * refusalPause, Self.retryMicroseconds)
+        rejected += takeRequest(at: position)
+        guard rejectedRetryAt == .max else { return }
+        rejectedRetryAt = now + rejectionBackoff
+        rejectionBackoff = min(2 * rejectionBackoff, Self.retryMicroseconds)
     }
 
     private func position(of context: UInt64) -> Int? {
         // Responses usually arrive in request order, so the search stops at the first element.
-        asked.firstIndex { $0.context == context }
+        inFlight.firstIndex { $0.context == context }
     }
 
-    private mutating func takeQuestion(at position: Int) -> [UInt64] {
-        let reads = asked.remove(at: position).reads
-        if asked.isEmpty { retryAt = .max }
+    private mutating func takeRequest(at position: Int) -> [UInt64] {
+        let reads = inFlight.remove(at: position).reads
+        if inFlight.isEmpty { retryAt = .max }
         return reads
     }
 
     /// Retries all unconfirmed reads, after the leader or the link to it has changed.
     mutating func restart() {
         while let waiting = awaitingApply.popFirst() { fresh.append(waiting.value) }
-        askRefusedAgain()
-        askUnansweredAgain()
-        refusalPause = Self.firstRefusalPauseMicroseconds
+        requeueRejected()
+        requeueInFlight()
+        rejectionBackoff = Self.initialBackoffMicroseconds
     }
 
-    private mutating func askRefusedAgain() {
-        fresh.insert(contentsOf: refused, at: 0)
-        refused.removeAll()
-        refusedRetryAt = .max
+    private mutating func requeueRejected() {
+        fresh.insert(contentsOf: rejected, at: 0)
+        rejected.removeAll()
+        rejectedRetryAt = .max
     }
 
-    private mutating func askUnansweredAgain() {
-        fresh.insert(contentsOf: asked.flatMap(\.reads), at: 0)
-        asked.removeAll()
+    private mutating func requeueInFlight() {
+        fresh.insert(contentsOf: inFlight.flatMap(\.reads), at: 0)
+        inFlight.removeAll()
         retryAt = .max
-        forgetRemoved(&fresh)
+        sweepRemoved(&fresh)
     }
 
     /// Removes and returns a read that can be served.
@@ -256,7 +256,7 @@ struct PendingReads {
             while nextReady < ready.count {
                 let number = ready[nextReady]
                 nextReady += 1
-                guard let (read, deadline) = calls.take(number) else { continue }
+                guard let (read, deadline) = requests.take(number) else { continue }
                 readyDeadline = deadline
                 if let request = read.request { _ = numbers.remove(request) }
                 return read
@@ -274,35 +274,37 @@ struct PendingReads {
     private mutating func popAwaitingApply(through applied: LogIndex) -> PendingRead? {
         while let first = awaitingApply.first, first.key <= applied {
             awaitingApply.popFirst()
-            if let read = calls.remove(first.value) { return read }
+            if let read = requests.remove(first.value) { return read }
         }
         return nil
     }
 
     var nextDeadline: Microseconds? {
-        let deadline = min(calls.nextDeadline ?? .max, retryAt, refusedRetryAt)
+        let deadline = min(requests.nextDeadline ?? .max, retryAt, rejectedRetryAt)
         return deadline == .max ? nil : deadline
     }
 
     /// Removes and returns a read whose deadline has passed, with that deadline.
-    mutating func removeExpired(now: Microseconds) -> (call: PendingRead, deadline: CallDeadline)? {
-        guard let expired = calls.removeExpired(now: now) else { return nil }
+    mutating func removeExpired(now: Microseconds) -> (
+        call: PendingRead, deadline: RequestDeadline
+    )? {
+        guard let expired = requests.removeExpired(now: now) else { return nil }
         if let request = expired.call.request { _ = numbers.remove(request) }
         return expired
     }
 
     /// Retries the rejected and timed-out read index requests that are due.
-    mutating func askAgain(now: Microseconds) {
-        if refusedRetryAt <= now { askRefusedAgain() }
-        if retryAt <= now { retryUnanswered() }
+    mutating func retryIfDue(now: Microseconds) {
+        if rejectedRetryAt <= now { requeueRejected() }
+        if retryAt <= now { retryInFlight() }
     }
 
     /// Schedules another request and keeps the earlier ones, because on a slow link their responses
     /// may still arrive.
-    private mutating func retryUnanswered() {
-        let abandoned = asked.prefix { $0.reads.allSatisfy { calls[$0] == nil } }.count
-        asked.removeFirst(abandoned)
-        needsRetry = !asked.isEmpty
+    private mutating func retryInFlight() {
+        let abandoned = inFlight.prefix { $0.reads.allSatisfy { requests[$0] == nil } }.count
+        inFlight.removeFirst(abandoned)
+        needsRetry = !inFlight.isEmpty
         retryAt = .max
     }
 }

@@ -17,7 +17,7 @@ struct ReadPath {
 
     private func acceptedRange(_ body: ArraySlice<UInt8>) throws(RequestFailure) -> RangeRequest {
         let range = try parse { () throws(WireError) in try RangeRequest(decoding: body) }
-        try check { () throws(EtcdError) in try Validation.check(range) }
+        try check { () throws(EtcdError) in try RequestValidation.check(range) }
         return range
     }
 
@@ -102,16 +102,16 @@ struct ReadPath {
 
     /// Fails a read that has timed out. As in etcd, the error distinguishes the client's deadline
     /// from the member's.
-    func failExpired(_ request: RequestID, deadline: CallDeadline, _ node: inout NodeState) {
+    func failExpired(_ request: RequestID, deadline: RequestDeadline, _ node: inout NodeState) {
         if node.core.leader == nil {
             node.fail(
-                request, deadline.isClients ? .deadlineExceeded : .noLeader,
+                request, deadline.isSetByClient ? .deadlineExceeded : .noLeader,
                 detail: "a linearizable read needs a leader; check that a majority is running")
         } else {
             node.fail(
-                request, deadline.isClients ? .deadlineExceeded : .timeout,
+                request, deadline.isSetByClient ? .deadlineExceeded : .timeout,
                 detail: node.isBehindOnFullDisk
-                    ? node.shortageDetail : "the leader did not confirm its leadership in time")
+                    ? node.diskFullDetail : "the leader did not confirm its leadership in time")
         }
     }
 

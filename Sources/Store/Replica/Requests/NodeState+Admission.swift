@@ -26,7 +26,7 @@ extension NodeState {
         }
         if case .leaseGrant = request.kind {
             try store.checkLeaseGrant(by: request.principal)
-        } else if case .memory(.will) = request.kind {
+        } else if case .extensionRequest(.will) = request.kind {
             try store.checkWill(request.body[...], by: request.principal)
         }
         if !store.appliesIndirectPermissions, let kind = request.kind.keyChangingEntry {

@@ -11,9 +11,10 @@ extension ClientRequest.Kind {
     var admission: Admission {
         switch self {
         case .barrier, .probe, .auth(.password): .everybody
-        case .memory(.purge): .root
+        case .extensionRequest(.purge): .root
         case .range, .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke,
-            .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .alarm, .auth, .memory:
+            .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .alarm, .auth,
+            .extensionRequest:
             .users
         case .hashKV, .changeMembership, .member, .moveLeader: .root
         }
@@ -26,7 +27,7 @@ extension ClientRequest.Kind {
         case .deleteRange: .deleteRange
         case .txn: .txn
         case .leaseRevoke: .leaseRevoke
-        case .memory(let call): call.entry
+        case .extensionRequest(let call): call.entry
         case .range, .compact, .leaseGrant, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases,
             .memberList, .hashKV, .changeMembership, .member, .moveLeader, .alarm, .auth, .barrier,
             .probe:
@@ -36,22 +37,22 @@ extension ClientRequest.Kind {
 
     /// Whether the request must be authorized after a read round. Apply does not check its
     /// permission, so a lagging member could otherwise accept a revoked one.
-    var needsPresentState: Bool {
+    var needsReadRound: Bool {
         switch self {
         case .changeMembership, .member, .moveLeader: true
         case .range, .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke,
             .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .hashKV, .alarm, .auth,
-            .memory, .barrier, .probe:
+            .extensionRequest, .barrier, .probe:
             false
         }
     }
 
     /// Whether the request depends on this member's data, and so fails during a corruption alarm.
     /// Requests needed for a repair must not fail.
-    var isAboutData: Bool {
+    var dependsOnData: Bool {
         switch self {
         case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .range,
-            .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .barrier, .probe, .memory:
+            .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .barrier, .probe, .extensionRequest:
             true
         case .memberList, .hashKV, .changeMembership, .member, .moveLeader, .alarm, .auth: false
         }

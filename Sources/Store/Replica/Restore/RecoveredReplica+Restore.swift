@@ -36,7 +36,7 @@ extension RecoveredReplica {
     public static func initialize(
         _ disk: inout some Disk, identity: DirectoryIdentity, state: RestoredState,
         settings: DurableLogSettings = DurableLogSettings(),
-        pieces: SnapshotPieces = SnapshotPieces()
+        pieces: SnapshotChunkSizes = SnapshotChunkSizes()
     ) throws(LogError) {
         let base = LogBase(
             index: RestoredState.index, term: RestoredState.term,
@@ -44,7 +44,7 @@ extension RecoveredReplica {
             chain: identity.clusterID, configuration: state.membership.encode())
         let job = SnapshotJob(
             base: base, clusterID: identity.clusterID, view: state.view, pieces: pieces,
-            blockBytes: Portions().snapshotBlockBytes)
+            blockBytes: WorkLimits().snapshotBlockBytes)
         if case .failed(_, let error) = job.run(on: &disk) { throw .disk(error) }
         try LogRecovery.initialize(&disk, identity: identity, base: base, settings: settings)
     }

@@ -35,7 +35,7 @@ package struct RestoreGate: Equatable, Sendable {
         let forJoining: [EntryKind] = [
             .memberAttributes, .memberReport, .clusterVersion, .configuration,
         ]
-        return envelope.isMembersOwn && forJoining.contains(envelope.kind)
+        return envelope.isInternal && forJoining.contains(envelope.kind)
     }
 
     /// Rejects a request at a gate that is not open, unless it is needed for diagnosis or login.
@@ -83,7 +83,7 @@ extension Replica {
         let first = max(index, RestoredState.index) + 1
         var next = max(first, node.tail.firstIndex)
         while let entry = node.tail[next] {
-            if (try? Envelope(decoding: entry))?.isMembersOwn != true { return true }
+            if (try? Envelope(decoding: entry))?.isInternal != true { return true }
             next += 1
         }
         return node.tail.firstIndex > first ? nil : false

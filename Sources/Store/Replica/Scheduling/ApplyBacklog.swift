@@ -9,7 +9,7 @@ struct ApplyBacklog {
     private var entries: [(index: LogIndex, origin: MemberID, work: Int)] = []
 
     /// Whether another bulk write of this member may be proposed.
-    mutating func hasRoom(for origin: MemberID, _ node: borrowing NodeState) -> Bool {
+    mutating func hasCapacity(for origin: MemberID, _ node: borrowing NodeState) -> Bool {
         let applied: LogIndex = node.store.appliedIndex
         entries.removeFirst(entries.firstIndex { $0.index > applied } ?? entries.count)
         let work: Int = entries.reduce(0) { $1.origin == origin ? $0 + $1.work : $0 }

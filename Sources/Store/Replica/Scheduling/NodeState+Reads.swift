@@ -25,7 +25,9 @@ extension NodeState {
         }
     }
 
-    mutating func enqueue(_ read: PendingRead, in lane: RequestQueue.Lane, deadline: CallDeadline) {
+    mutating func enqueue(
+        _ read: PendingRead, in lane: RequestQueue.Lane, deadline: RequestDeadline
+    ) {
         guard let request = read.request else {
             preconditionFailure("a queued read must have a request ID")
         }
@@ -69,8 +71,8 @@ extension PendingRead.Kind {
         switch self {
         case .range(let range): range.value.lane
         case .auth: .smallReads
-        case .txn, .leases, .memory: .bulkReads
-        case .members, .alarms, .barrier, .call, .watch, .lease: nil
+        case .txn, .leases, .extensionRequest: .bulkReads
+        case .members, .alarms, .barrier, .admission, .watch, .lease: nil
         }
     }
 }

@@ -27,7 +27,7 @@ struct RequestQueue {
 
     /// Set by the shell while the memory budget is used up. Nothing large is read meanwhile.
     var isMemoryFull: Bool = false
-    private var items: WaitingCalls<Item> = WaitingCalls(firstNumber: 1)
+    private var items: DeadlineTable<Item> = DeadlineTable(firstNumber: 1)
     private var numbers: [RequestID: UInt64] = [:]
     /// Each lane's queue of numbers in `items`. The numbers of removed requests are skipped.
     private var lanes: [FairQueue<ClientID, UInt64>] = Lane.allCases.map { _ in FairQueue() }
@@ -53,14 +53,14 @@ struct RequestQueue {
     private func isBlocked(_ lane: Lane) -> Bool { isMemoryFull && lane == .awaitingMemory }
 
     mutating func add(
-        _ job: Job, to lane: Lane, request: RequestID, client: ClientID, deadline: CallDeadline
+        _ job: Job, to lane: Lane, request: RequestID, client: ClientID, deadline: RequestDeadline
     ) {
         let number: UInt64 = items.add(Item(request: request, job: job), deadline: deadline)
         numbers[request] = number
         lanes[lane.rawValue].append(number, for: client)
     }
 
-    mutating func popFirst(in lane: Lane) -> (job: Job, deadline: CallDeadline)? {
+    mutating func popFirst(in lane: Lane) -> (job: Job, deadline: RequestDeadline)? {
         while let number = lanes[lane.rawValue].popFirst(skipping: paused.contains) {
             guard let (item, deadline) = items.take(number) else { continue }
             forget(item.request)

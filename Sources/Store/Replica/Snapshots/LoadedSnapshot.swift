@@ -8,12 +8,12 @@ public struct LoadedSnapshot: Sendable {
     public let base: LogBase
     /// The size of the snapshot file.
     public let byteCount: Int
-    let store: Parcel<Store>
+    let store: TransferBox<Store>
 
     /// Reads, verifies and decodes a snapshot file. The error names the file.
     public static func load(
         _ file: String, from disk: inout some Disk, clusterID: UInt64, limits: StoreLimits,
-        pieces: SnapshotPieces = SnapshotPieces()
+        pieces: SnapshotChunkSizes = SnapshotChunkSizes()
     ) throws(LogError) -> LoadedSnapshot {
         var reader = SnapshotFileReader(clusterID: clusterID)
         var decoder = SnapshotDecoder(limits: limits)
@@ -36,7 +36,7 @@ public struct LoadedSnapshot: Sendable {
                 throw LogError.corrupt(
                     file: file, offset: 0, reason: "its header does not match its content")
             }
-            return LoadedSnapshot(base: base, byteCount: size, store: Parcel(store))
+            return LoadedSnapshot(base: base, byteCount: size, store: TransferBox(store))
         } catch let error as DiskError {
             throw .disk(error)
         } catch let error as LogError {

@@ -17,7 +17,7 @@ public struct SnapshotJob: Sendable {
     public let base: LogBase
     let clusterID: UInt64
     let view: StoreView
-    let pieces: SnapshotPieces
+    let pieces: SnapshotChunkSizes
     let blockBytes: Int
 
     /// Writes the snapshot to a temporary file, syncs it and renames it.

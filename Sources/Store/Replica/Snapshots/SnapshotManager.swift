@@ -16,13 +16,13 @@ struct SnapshotManager {
     private var logBytes: Int
     private var isWriting = false
     /// Whether a peer is waiting for a snapshot to be written.
-    private var isWanted = false
+    private var isRequested = false
     /// The size of the entries that the snapshot in progress covers.
     private var writingLogBytes = 0
     /// No snapshot starts before this time, because the disk was full at the last attempt.
     private var pausedUntil: Microseconds = 0
     /// The backoff after the next attempt that finds the disk full.
-    private var pauseMicroseconds = SnapshotManager.firstPauseMicroseconds
+    private var backoffMicroseconds = SnapshotManager.initialBackoffMicroseconds
     /// A snapshot from a leader, held while Raft decides whether to install it.
     var incoming: LoadedSnapshot?
     /// The snapshots to remove once the newest one and its log records are durable.
@@ -34,10 +34,10 @@ struct SnapshotManager {
     /// fails.
     private var streaming: [(peer: MemberID, index: LogIndex)] = []
     /// The peers whose snapshot transfer failed or was postponed, and when to retry.
-    private var resting: [(peer: MemberID, term: Term, until: Microseconds)] = []
+    private var delayedRetries: [(peer: MemberID, term: Term, until: Microseconds)] = []
     /// The peers that need a snapshot at or after an index for a resync, although their logs are
     /// intact.
-    private var wanted: [(peer: MemberID, index: LogIndex)] = []
+    private var requested: [(peer: MemberID, index: LogIndex)] = []
     /// The number of consecutive failed transfers to each peer.
     private var failures: [MemberID: Int] = [:]
     /// The encoded membership of each configuration entry that is still in the log, and of the
@@ -59,27 +59,27 @@ struct SnapshotManager {
 
     /// The first backoff on a full disk. It doubles each time, because a failed snapshot costs the
     /// disk as much work as a successful one.
-    private static let firstPauseMicroseconds: Microseconds = 5_000_000
-    private static let longestPauseMicroseconds: Microseconds = 300_000_000
+    private static let initialBackoffMicroseconds: Microseconds = 5_000_000
+    private static let maxBackoffMicroseconds: Microseconds = 300_000_000
 
     private mutating func begin() {
-        isWanted = false
+        isRequested = false
         isWriting = true
         writingLogBytes = logBytes
         logBytes = 0
     }
 
     /// Schedules a retry after a backoff, because the disk was full.
-    private mutating func foundNoRoom(now: Microseconds) {
+    private mutating func backOffOnFullDisk(now: Microseconds) {
         isWriting = false
         logBytes += writingLogBytes
-        pausedUntil = now + pauseMicroseconds
-        pauseMicroseconds = min(2 * pauseMicroseconds, Self.longestPauseMicroseconds)
+        pausedUntil = now + backoffMicroseconds
+        backoffMicroseconds = min(2 * backoffMicroseconds, Self.maxBackoffMicroseconds)
     }
 
     private mutating func ended() {
         isWriting = false
-        pauseMicroseconds = Self.firstPauseMicroseconds
+        backoffMicroseconds = Self.initialBackoffMicroseconds
     }
 
     /// Records that the log now starts at `base`.
@@ -101,7 +101,7 @@ struct SnapshotManager {
 
     mutating func noteLogged(byteCount: Int) { logBytes += byteCount }
 
-    mutating func request() { isWanted = true }
+    mutating func request() { isRequested = true }
 
     mutating func diskSpaceReturned() { pausedUntil = 0 }
 
@@ -114,10 +114,10 @@ struct SnapshotManager {
         let entries = node.store.appliedIndex - mark.position.index
         // Do not persist a state with a corruption alarm, unless an operator has chosen it for a
         // resync.
-        guard entries > 0, !corruption.isAlarmed || !wanted.isEmpty,
+        guard entries > 0, !corruption.isAlarmed || !requested.isEmpty,
             logBytes > max(node.settings.snapshotLogBytes, byteCount)
                 || entries >= node.settings.snapshotEntries
-                || (node.log.isShortOfRoom && node.log.hasOlderSegments) || isWanted,
+                || (node.log.isDiskFull && node.log.hasOlderSegments) || isRequested,
             node.now >= pausedUntil
         else { return }
         if entries >= node.settings.snapshotEntries { Bound.snapshotEntries.reached() }
@@ -139,19 +139,19 @@ struct SnapshotManager {
         return SnapshotJob(
             base: base(at: position), clusterID: node.identity.clusterID,
             view: isForClient ? node.store.takeView().withoutTokenSecret : node.store.takeView(),
-            pieces: node.settings.snapshotPieces,
-            blockBytes: node.settings.portions.snapshotBlockBytes)
+            pieces: node.settings.snapshotChunkSizes,
+            blockBytes: node.settings.workLimits.snapshotBlockBytes)
     }
 
     mutating func snapshotWritten(_ outcome: SnapshotOutcome, _ node: inout NodeState) {
         switch outcome {
-        case .failed(_, let error) where error.kind == .noSpace: foundNoRoom(now: node.now)
+        case .failed(_, let error) where error.kind == .noSpace: backOffOnFullDisk(now: node.now)
         case .failed(_, let error): node.stop(.log(.disk(error)))
         case .written(let index, let byteCount):
             ended()
             // If this snapshot frees no segment, an immediate second one would not either.
-            if node.log.isShortOfRoom {
-                pausedUntil = node.now + node.settings.roomLookMicroseconds
+            if node.log.isDiskFull {
+                pausedUntil = node.now + node.settings.diskSpaceRetryMicroseconds
             }
             // A leader's snapshot may have overtaken this one.
             guard index > node.core.snapshot.position.index,
@@ -173,7 +173,7 @@ struct SnapshotManager {
         var through = node.core.snapshot.position.index
         var bytes = 0
         // On a full disk, freeing segments matters more than retaining entries for followers.
-        let retained = node.log.isShortOfRoom ? 0 : node.settings.retainedEntries
+        let retained = node.log.isDiskFull ? 0 : node.settings.retainedEntries
         for _ in 0..<retained where through >= node.core.firstIndex {
             bytes += node.core.byteCount(at: through)
             if bytes > node.settings.retainedBytes {
@@ -200,12 +200,13 @@ struct SnapshotManager {
     mutating func streamSnapshot(
         to peer: MemberID, _ node: inout NodeState, _ corruption: CorruptionGuard
     ) {
-        guard !corruption.isAlarmed || node.store.isInDoubt(0) else {
-            resting.append((peer, node.core.term, node.now + CorruptionGuard.retryMicroseconds))
+        guard !corruption.isAlarmed || node.store.hasCorruptionAlarm(0) else {
+            delayedRetries.append(
+                (peer, node.core.term, node.now + CorruptionGuard.retryMicroseconds))
             return
         }
         let index = node.core.snapshot.position.index
-        resting.removeAll { $0.peer == peer }
+        delayedRetries.removeAll { $0.peer == peer }
         streaming.append((peer, index))
         node.effects.append(
             .sendSnapshot(to: peer, file: SnapshotName.file(index), term: node.core.term))
@@ -222,14 +223,15 @@ struct SnapshotManager {
         }
         // Repeated failures, such as a full disk on the peer, would recur. Delay the report to
         // Raft, which delays the retry.
-        resting.append((peer, node.core.term, node.now + node.settings.roomLookMicroseconds))
+        delayedRetries.append(
+            (peer, node.core.term, node.now + node.settings.diskSpaceRetryMicroseconds))
     }
 
     /// Reports the delayed failures to Raft, so that it retries those transfers. It needs no
     /// deadline of its own, because a leader's heartbeat timer fires often enough.
     mutating func retryFailedSends(_ node: inout NodeState) {
-        while let next = resting.first, next.until <= node.now {
-            resting.removeFirst()
+        while let next = delayedRetries.first, next.until <= node.now {
+            delayedRetries.removeFirst()
             if next.term == node.core.term {
                 node.core.step(.snapshotSent(to: next.peer, succeeded: false), now: node.now)
             }
@@ -237,30 +239,32 @@ struct SnapshotManager {
     }
 
     /// Handles a peer's request for a snapshot of this leader's state at `index` or later.
-    mutating func stateWanted(
+    mutating func snapshotRequested(
         by peer: MemberID, from index: LogIndex, _ node: borrowing NodeState,
         _ corruption: CorruptionGuard
     ) {
-        guard node.core.isLeader, !corruption.isAlarmed || node.store.isInDoubt(0) else { return }
+        guard node.core.isLeader, !corruption.isAlarmed || node.store.hasCorruptionAlarm(0) else {
+            return
+        }
         // A retry must not raise the index, or a snapshot that takes longer than the retry interval
         // would never be new enough.
-        let needed = wanted.first { $0.peer == peer }?.index ?? node.store.appliedIndex
-        wanted.removeAll { $0.peer == peer }
-        wanted.append((peer, max(index, needed)))
+        let needed = requested.first { $0.peer == peer }?.index ?? node.store.appliedIndex
+        requested.removeAll { $0.peer == peer }
+        requested.append((peer, max(index, needed)))
     }
 
     /// Sends the requested snapshots as soon as they are written.
-    mutating func sendWantedStates(_ node: inout NodeState, _ corruption: CorruptionGuard) {
-        guard !wanted.isEmpty else { return }
-        guard node.core.isLeader else { return wanted.removeAll() }
+    mutating func sendRequestedSnapshots(_ node: inout NodeState, _ corruption: CorruptionGuard) {
+        guard !requested.isEmpty else { return }
+        guard node.core.isLeader else { return requested.removeAll() }
         let newest = node.core.snapshot.position.index
-        for (peer, index) in wanted where index <= newest {
+        for (peer, index) in requested where index <= newest {
             if !streaming.contains(where: { $0.peer == peer }) {
                 streamSnapshot(to: peer, &node, corruption)
             }
         }
-        wanted.removeAll { $0.index <= newest }
-        if !wanted.isEmpty { isWanted = true }
+        requested.removeAll { $0.index <= newest }
+        if !requested.isEmpty { isRequested = true }
     }
 
     // MARK: - Receiving

@@ -14,7 +14,7 @@ struct WatchManager: ~Copyable {
     private var progressDeadline: Microseconds
 
     init(_ node: borrowing NodeState) {
-        hub = WatchHub(revision: node.store.revision, portions: node.settings.portions.watches)
+        hub = WatchHub(revision: node.store.revision, limits: node.settings.workLimits.watches)
         progressDeadline = node.now + node.settings.watchProgressMicroseconds
     }
 
@@ -83,7 +83,7 @@ struct WatchManager: ~Copyable {
             return
         }
         if !held.contains(stream),
-            carryOut(request, on: stream, by: principal, isCertain: !node.store.isAuthEnabled, node)
+            execute(request, on: stream, by: principal, isCertain: !node.store.isAuthEnabled, node)
         {
             return
         }
@@ -93,10 +93,10 @@ struct WatchManager: ~Copyable {
             close(stream)
             return node.effects.append(.watchFailed(stream, .tooManyRequests))
         }
-        if isFirst { askLeader(for: stream, by: principal, node, &reads) }
+        if isFirst { requestReadRound(for: stream, by: principal, node, &reads) }
     }
 
-    private mutating func askLeader(
+    private mutating func requestReadRound(
         for stream: WatchStreamID, by principal: Principal?, _ node: borrowing NodeState,
         _ reads: inout ReadPath
     ) {
@@ -108,7 +108,7 @@ struct WatchManager: ~Copyable {
     /// denies it.
     ///
     /// - Parameter isCertain: Whether this member's state is at least as new as the request.
-    private mutating func carryOut(
+    private mutating func execute(
         _ request: WatchRequest, on stream: WatchStreamID, by principal: Principal?,
         isCertain: Bool, _ node: borrowing NodeState
     ) -> Bool {
@@ -117,7 +117,7 @@ struct WatchManager: ~Copyable {
             do throws(EtcdError) {
                 try node.store.check(create, by: principal)
             } catch {
-                if isCertain { refuseWatch(on: stream, error) }
+                if isCertain { rejectWatch(on: stream, error) }
                 return isCertain
             }
             _ = hub.create(
@@ -144,23 +144,23 @@ struct WatchManager: ~Copyable {
                 preconditionFailure("a held watch request must be decodable")
             }
             let isCertain: Bool = isConfirmed && index < covered
-            if carryOut(request, on: stream, by: principal, isCertain: isCertain, node) { continue }
+            if execute(request, on: stream, by: principal, isCertain: isCertain, node) { continue }
             guard index >= covered else {
-                refuseWatch(on: stream, .noLeader)
+                rejectWatch(on: stream, .noLeader)
                 continue
             }
             for rest in messages[index...] { _ = held.append(rest, on: stream, limit: .max) }
-            return askLeader(for: stream, by: principal, node, &reads)
+            return requestReadRound(for: stream, by: principal, node, &reads)
         }
     }
 
-    private mutating func refuseWatch(on stream: WatchStreamID, _ error: EtcdError) {
-        hub.refuse(stream: stream, error.watchReason, into: &outbox.deliveries)
+    private mutating func rejectWatch(on stream: WatchStreamID, _ error: EtcdError) {
+        hub.reject(stream: stream, error.watchReason, into: &outbox.deliveries)
     }
 
     /// Cancels the watches whose users have lost read permission after an auth change.
     mutating func reviewPermissions(_ node: inout NodeState) {
-        hub.endForbidden(by: node.store, into: &outbox.deliveries)
+        hub.cancelUnauthorized(by: node.store, into: &outbox.deliveries)
         noteWork(&node)
     }
 

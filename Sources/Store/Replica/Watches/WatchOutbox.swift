@@ -15,7 +15,7 @@ struct WatchOutbox {
     var isEmpty: Bool { deliveries.isEmpty && sending.isEmpty }
 
     mutating func sendSome(_ node: inout NodeState) {
-        let portions: WatchPortions = node.settings.portions.watches
+        let portions: WatchWorkLimits = node.settings.workLimits.watches
         let header: ResponseHeader = node.responseHeader
         var (count, bytes): (Int, Int) = (0, 0)
         while count < portions.sentMessages, bytes < portions.sentBytes {

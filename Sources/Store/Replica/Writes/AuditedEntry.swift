@@ -28,14 +28,14 @@ extension NodeState {
     mutating func audit(_ envelope: Envelope, _ result: ApplyResult, since number: Int) {
         let count = store.changeCount - number
         switch result.outcome {
-        case .failure, .nothing, .leaseGrant, .leaseCheckpoint, .leaseExpiryVoid, .memberAttributes,
-            .clusterVersion, .memberReport, .forgotten:
+        case .failure, .noop, .leaseGrant, .leaseCheckpoint, .leaseExpiryVoid, .memberAttributes,
+            .clusterVersion, .memberReport, .historyExpired:
             return
         // These are audited only if they changed a key.
         case .put, .deleteRange, .largeDeletion, .txn, .leaseRevoke, .leaseExpiry:
             guard count > 0 else { return }
         case .compact, .configuration, .alarms, .resync, .auth, .will, .purged:
-            guard !envelope.isMembersOwn else { return }
+            guard !envelope.isInternal else { return }
         }
         let others: [KeyVersion] =
             count > 1 ? store.changes(from: number + 1, limit: AuditedEntry.maximumKeys - 1) : []

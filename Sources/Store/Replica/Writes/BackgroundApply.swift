@@ -9,7 +9,7 @@ public struct StoreJob: Sendable {
 
     /// Frees a store that is no longer used.
     init(discarding store: consuming Store) {
-        let parcel = Parcel(store)
+        let parcel = TransferBox(store)
         work = {
             _ = parcel.take()
             return nil
@@ -24,7 +24,7 @@ public struct StoreJob: Sendable {
 /// A fork of the store, after a large entry was applied to it.
 public struct AppliedFork: Sendable {
     fileprivate let ticket: UInt64
-    let store: Parcel<Store>
+    let store: TransferBox<Store>
     let envelope: Envelope
     let result: ApplyResult
 }
@@ -44,13 +44,13 @@ struct BackgroundApply {
     ) -> StoreJob {
         isRunning = true
         ticket += 1
-        let fork = Parcel(store.fork())
+        let fork = TransferBox(store.fork())
         return StoreJob { [ticket] in
             var store = fork.take()
             let result = store.apply(envelope, index: index, term: term, respondingWithin: bounds)
             return .forkApplied(
                 AppliedFork(
-                    ticket: ticket, store: Parcel(store), envelope: envelope, result: result))
+                    ticket: ticket, store: TransferBox(store), envelope: envelope, result: result))
         }
     }
 

@@ -16,10 +16,10 @@ struct PendingWrite {
     /// its entry.
     var mayBeInSnapshot: Bool = false
     /// Whether a leader has rejected the write.
-    var wasRefused: Bool = false
+    var wasRejected: Bool = false
     /// Whether the write is being retried because its term ended, rather than because of a
     /// rejection.
-    var wasTakenBack: Bool = false
+    var wasRetriedAfterTermEnd: Bool = false
     /// The peer URLs of a member to be added, which identify that member in the response.
     var addedURLs: [String]?
 
@@ -35,50 +35,50 @@ struct PendingWrite {
     }
 
     /// Records the leader's confirmation that it did not propose the write.
-    mutating func noteRefused() { (sentTerm, mayBeInSnapshot, wasRefused) = (nil, false, true) }
+    mutating func markRejected() { (sentTerm, mayBeInSnapshot, wasRejected) = (nil, false, true) }
 }
 
 /// The pending writes, by sequence number. At its deadline, a write fails with an unknown outcome,
 /// or definitely if no leader accepted it.
 struct PendingWrites {
-    private var calls: WaitingCalls<PendingWrite>
+    private var requests: DeadlineTable<PendingWrite>
     /// The total work of the small and of the bulk writes.
     private(set) var work: (small: Int, bulk: Int) = (0, 0)
 
     /// - Parameter firstSequence: A random number, so that a rejection sent to an earlier process
     ///   of this member matches no write.
-    init(firstSequence: UInt64) { calls = WaitingCalls(firstNumber: firstSequence) }
+    init(firstSequence: UInt64) { requests = DeadlineTable(firstNumber: firstSequence) }
 
-    var count: Int { calls.count }
+    var count: Int { requests.count }
 
-    var nextSequence: UInt64 { calls.nextNumber }
+    var nextSequence: UInt64 { requests.nextNumber }
 
-    mutating func add(_ write: consuming PendingWrite, deadline: CallDeadline) {
+    mutating func add(_ write: consuming PendingWrite, deadline: RequestDeadline) {
         charge(write.work, isBulk: write.isBulk)
-        _ = calls.add(write, deadline: deadline)
+        _ = requests.add(write, deadline: deadline)
     }
 
-    subscript(sequence: UInt64) -> PendingWrite? { calls[sequence] }
+    subscript(sequence: UInt64) -> PendingWrite? { requests[sequence] }
 
     mutating func update(_ sequence: UInt64, _ change: (inout PendingWrite) -> Void) {
-        calls.update(sequence, change)
+        requests.update(sequence, change)
     }
 
     mutating func remove(_ sequence: UInt64) -> PendingWrite? {
-        guard let write = calls.remove(sequence) else { return nil }
+        guard let write = requests.remove(sequence) else { return nil }
         if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
     }
 
     /// The sequence numbers of the pending writes, in ascending order.
-    var sequences: [UInt64] { calls.numbers }
+    var sequences: [UInt64] { requests.numbers }
 
     /// No deadline passes before this.
-    var nextDeadline: Microseconds? { calls.nextDeadline }
+    var nextDeadline: Microseconds? { requests.nextDeadline }
 
     /// Removes and returns a write whose deadline has passed.
     mutating func removeExpired(now: Microseconds) -> PendingWrite? {
-        guard let write = calls.removeExpired(now: now)?.call else { return nil }
+        guard let write = requests.removeExpired(now: now)?.call else { return nil }
         if write.holdsWindow { charge(-write.work, isBulk: write.isBulk) }
         return write
     }
@@ -87,11 +87,11 @@ struct PendingWrites {
     /// wait for their deadlines.
     mutating func releaseWindowsOfSent() {
         for sequence in sequences {
-            guard let write = calls[sequence], write.sentTerm != nil, write.holdsWindow else {
+            guard let write = requests[sequence], write.sentTerm != nil, write.holdsWindow else {
                 continue
             }
             charge(-write.work, isBulk: write.isBulk)
-            calls.update(sequence) { $0.holdsWindow = false }
+            requests.update(sequence) { $0.holdsWindow = false }
         }
     }
 

@@ -68,7 +68,7 @@ extension ClientRequest {
     /// Returns the request to resubmit once its values have passed the rules of this revision.
     public func validated(byRules revision: Int64) -> ClientRequest {
         var request: ClientRequest = self
-        request.extras += EntryExtras(checkedRules: revision).encode()
+        request.extras += EntryExtras(ruleRevision: revision).encode()
         request.isValidated = true
         return request
     }
@@ -96,11 +96,11 @@ extension RequestFailure {
 extension Store {
     /// Whether a put may need validation: there are validation rules, or it writes a reserved key.
     @inline(__always)
-    func needsCheck(_ put: PutRequest) -> Bool { hasValueRules || put.key.isReservedKey }
+    func needsValidation(_ put: PutRequest) -> Bool { hasValidationRules || put.key.isReservedKey }
 
     /// Whether any put of a transaction may need validation.
-    func needsCheck(_ txn: TxnRequest) -> Bool {
-        hasValueRules || txn.success.contains(where: \.putsReservedKey)
+    func needsValidation(_ txn: TxnRequest) -> Bool {
+        hasValidationRules || txn.success.contains(where: \.putsReservedKey)
             || txn.failure.contains(where: \.putsReservedKey)
     }
 }
@@ -113,22 +113,23 @@ extension ClientRequest {
         switch envelope.kind {
         case .put: kind = .put
         case .txn: kind = .txn
-        case .provisional: kind = .memory(.provisional)
-        case .will: kind = .memory(.will)
+        case .confirmedCommit: kind = .extensionRequest(.confirmedCommit)
+        case .will: kind = .extensionRequest(.will)
         case .deleteRange, .compact, .leaseGrant, .leaseRevoke, .leaseCheckpoint, .leaseExpiry,
             .memberAttributes, .memberReport, .alarm, .auth, .noop, .configuration, .clusterVersion,
-            .forget, .purge:
+            .historyExpiry, .purge:
             return nil
         }
         var extras = EntryExtras(decoding: envelope.extras)
-        extras.checkedRules = 0
+        extras.ruleRevision = 0
         // A caller with an invalid token has no name either, but must get the error that makes it
         // log in again.
         let isAnonymous: Bool = envelope.user.isEmpty && envelope.authRevision == 0
         self.init(
             id: id, kind: kind, body: [UInt8](envelope.body),
             principal: isAnonymous
-                ? nil : Principal(name: [UInt8](envelope.user), provenAt: envelope.authRevision),
+                ? nil
+                : Principal(name: [UInt8](envelope.user), authRevision: envelope.authRevision),
             extras: extras.encode(), timeoutMicroseconds: nil)
         isRevalidation = true
     }

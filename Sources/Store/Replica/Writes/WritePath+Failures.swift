@@ -5,7 +5,7 @@ import RaftCore
 /// known.
 extension WritePath {
     func failFull(_ request: RequestID, _ node: inout NodeState) {
-        node.fail(request, .noSpace, detail: node.shortageDetail)
+        node.fail(request, .noSpace, detail: node.diskFullDetail)
     }
 
     mutating func failExpired(_ node: inout NodeState) {
@@ -37,7 +37,7 @@ extension WritePath {
     /// Fails a write that no leader has accepted by its deadline. These errors guarantee that
     /// nothing was written.
     private func failUnsent(_ write: PendingWrite, _ node: inout NodeState) {
-        if write.wasRefused, node.canForward || node.core.isLeader {
+        if write.wasRejected, node.canForward || node.core.isLeader {
             node.fail(
                 write.request, .tooManyRequests,
                 detail: """

@@ -17,7 +17,7 @@ extension WritePath {
         if node.core.isLeader { Envelope.stamp(&entry, time: node.entryClock.next(now: node.now)) }
         switch offer(entry, work: write.work, &node) {
         case .sent: pending.update(sequence) { [term = node.core.term] in $0.sentTerm = term }
-        case .busy: pending.update(sequence) { $0.wasRefused = true }
+        case .busy: pending.update(sequence) { $0.wasRejected = true }
         case .noSpace:
             if let write = pending.remove(sequence) { failFull(write.request, &node) }
         case .mustWait: break
@@ -57,11 +57,11 @@ extension WritePath {
     mutating func proposeForwarded(
         _ envelopes: consuming [[UInt8]], term: Term, from peer: MemberID, _ node: inout NodeState
     ) {
-        var refused: [UInt64] = []
+        var rejected: [UInt64] = []
         let time = node.core.isLeader ? node.entryClock.next(now: node.now) : 0
-        for place in envelopes.indices {
-            Envelope.stamp(&envelopes[place], time: time)
-            let entry = envelopes[place]
+        for index in envelopes.indices {
+            Envelope.stamp(&envelopes[index], time: time)
+            let entry = envelopes[index]
             guard let envelope = try? Envelope(decoding: entry), envelope.origin.member == peer,
                 envelope.kind.isForwarded
             else {
@@ -72,53 +72,57 @@ extension WritePath {
             // Drop known attributes, because a member that cannot apply its own announcement
             // repeats it indefinitely.
             if envelope.kind == .memberAttributes,
-                let attributes = MemberAttributes.decode(envelope.body), node.knows(attributes)
+                let attributes = MemberAttributes.decode(envelope.body),
+                node.hasAttributes(attributes)
             {
                 continue
             }
-            let isClients = !envelope.isMembersOwn
+            let isClients = !envelope.isInternal
             let keys: Int = node.store.keyCount(ofEntry: envelope.kind, envelope.body)
             let work: Int =
                 isClients ? Work.ofWrite(keys: keys, bytes: envelope.body.count) : 0
-            if node.core.isLeader, node.core.term == term, !isClients || !node.log.isShortOfRoom,
+            if node.core.isLeader, node.core.term == term, !isClients || !node.log.isDiskFull,
                 case .accepted = proposeWrite(entry, work: work, from: peer, &node)
             {
                 continue
             }
-            refused.append(envelope.origin.sequence)
+            rejected.append(envelope.origin.sequence)
         }
-        guard !refused.isEmpty else { return }
-        var refusal = PeerMessage.ForwardRefusal(sequences: refused, reason: nil)
-        if node.peerProfiles[peer]?.abilities.contains(.followsRules) ?? false {
+        guard !rejected.isEmpty else { return }
+        var rejection = PeerMessage.ForwardRejection(sequences: rejected, reason: nil)
+        if node.peerProfiles[peer]?.features.contains(.supportsClusterVersion) ?? false {
             let leads = node.core.isLeader && node.core.term == term && !node.core.isTransferring
-            refusal.reason = .init(term: term, hasNoRoom: leads && node.log.isShortOfRoom)
+            rejection.reason = .init(term: term, isDiskFull: leads && node.log.isDiskFull)
         }
-        node.effects.append(.sendPeer(to: peer, frame: PeerCodec.encode(.forwardRefused(refusal))))
+        node.effects.append(
+            .sendPeer(to: peer, frame: PeerCodec.encode(.forwardRejected(rejection))))
     }
 
     /// Handles the leader's confirmation that it did not propose these writes. They are retried
     /// with the leader at that time.
-    mutating func forwardsRefused(_ refusal: PeerMessage.ForwardRefusal, _ node: inout NodeState) {
-        for sequence in refusal.sequences {
+    mutating func forwardsRejected(
+        _ rejection: PeerMessage.ForwardRejection, _ node: inout NodeState
+    ) {
+        for sequence in rejection.sequences {
             // A rejection without a term may refer to the attempt of an earlier term.
             guard let write = pending[sequence], let sentTerm = write.sentTerm, write.entry != nil,
-                refusal.reason.map({ $0.term == sentTerm }) ?? !write.wasTakenBack
+                rejection.reason.map({ $0.term == sentTerm }) ?? !write.wasRetriedAfterTermEnd
             else { continue }
-            if refusal.reason?.hasNoRoom ?? false {
+            if rejection.reason?.isDiskFull ?? false {
                 pending.remove(sequence).map {
                     node.fail(
                         $0.request, .noSpace,
                         detail: "the leader's disk is full, and no other member has taken over")
                 }
-            } else if node.log.isShortOfRoom {
+            } else if node.log.isDiskFull {
                 // A retry would not help: a member with disk space would be the leader, and this
                 // leader rejects the write.
                 if let write = pending.remove(sequence) { failFull(write.request, &node) }
             } else {
-                pending.update(sequence) { $0.noteRefused() }
+                pending.update(sequence) { $0.markRejected() }
             }
         }
-        offerAgainSoon(node)
+        scheduleRetry(node)
     }
 
     /// Retries the writes of earlier terms, just before the first entry of `term` is applied. All
@@ -132,8 +136,8 @@ extension WritePath {
                 _ = pending.remove(sequence)
                 failUnknown(write, &node)
             } else {
-                pending.update(sequence) { ($0.sentTerm, $0.wasTakenBack) = (nil, true) }
-                offerAgainAt = node.now
+                pending.update(sequence) { ($0.sentTerm, $0.wasRetriedAfterTermEnd) = (nil, true) }
+                retryAt = node.now
             }
         }
     }
@@ -148,17 +152,17 @@ extension WritePath {
         retryWrites(sentBefore: node.store.appliedTerm, &node)
     }
 
-    mutating func offerAgainSoon(_ node: borrowing NodeState) {
-        offerAgainAt = min(offerAgainAt, node.now + Self.offerIntervalMicroseconds)
+    mutating func scheduleRetry(_ node: borrowing NodeState) {
+        retryAt = min(retryAt, node.now + Self.retryDelayMicroseconds)
     }
 
     /// The delay before a rejected write is retried.
-    static let offerIntervalMicroseconds: Microseconds = 50_000
+    static let retryDelayMicroseconds: Microseconds = 50_000
 
     /// Retries the rejected writes once their delay has passed.
-    mutating func offerAgain(_ node: inout NodeState) {
-        guard node.now >= offerAgainAt else { return }
-        offerAgainAt = .max
+    mutating func retryRejected(_ node: inout NodeState) {
+        guard node.now >= retryAt else { return }
+        retryAt = .max
         sendUnsentWrites(&node)
     }
 }
@@ -171,8 +175,8 @@ extension EntryKind {
         case .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke, .leaseCheckpoint,
             .memberAttributes:
             true
-        case .alarm, .auth, .memberReport, .provisional, .will, .purge: true
-        case .noop, .leaseExpiry, .configuration, .clusterVersion, .forget: false
+        case .alarm, .auth, .memberReport, .confirmedCommit, .will, .purge: true
+        case .noop, .leaseExpiry, .configuration, .clusterVersion, .historyExpiry: false
         }
     }
 }

@@ -15,7 +15,7 @@ struct WritePath {
     var compactor: Compactor
     var backlog: ApplyBacklog = ApplyBacklog()
     /// When to retry the writes that a leader rejected; `.max` while there are none.
-    var offerAgainAt: Microseconds = .max
+    var retryAt: Microseconds = .max
     private let valueChecks: ValueChecks?
 
     init(firstSequence: UInt64, history: HistorySettings, valueChecks: ValueChecks?) {
@@ -25,7 +25,7 @@ struct WritePath {
     }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
-        min(min(pending.nextDeadline ?? .max, offerAgainAt), compactor.nextDeadline(node))
+        min(min(pending.nextDeadline ?? .max, retryAt), compactor.nextDeadline(node))
     }
 
     // MARK: - 1. Parse and validate
@@ -37,8 +37,8 @@ struct WritePath {
         switch request.kind {
         case .put:
             let put = try parse { () throws(WireError) in try PutRequest(decoding: body) }
-            try check { () throws(EtcdError) in try Validation.check(put) }
-            guard !node.store.needsCheck(put) else {
+            try check { () throws(EtcdError) in try RequestValidation.check(put) }
+            guard !node.store.needsValidation(put) else {
                 return try proposeChecked(.put, body, for: request, writing: TxnRequest(put), &node)
             }
             propose(.put, body, for: request, keys: 0, &node)
@@ -46,19 +46,19 @@ struct WritePath {
             let deletion = try parse { () throws(WireError) in
                 try DeleteRangeRequest(decoding: body)
             }
-            try check { () throws(EtcdError) in try Validation.check(deletion) }
+            try check { () throws(EtcdError) in try RequestValidation.check(deletion) }
             propose(.deleteRange, body, for: request, &node)
         case .txn:
             let txn = try parse { () throws(WireError) in try TxnRequest(decoding: body) }
             let limit = node.settings.maxTxnOperations
             try check { () throws(EtcdError) in
-                try Validation.checkOperations(txn, maximumOperations: limit)
+                try RequestValidation.checkOperations(txn, maximumOperations: limit)
             }
             if txn.isSerializable, node.store.allows(txn, to: request.principal) {
                 node.enqueue(.txn(Shared(txn)), for: request)
             } else if txn.isReadOnly {
                 reads.pending.add(request, .txn(Shared(txn)), node)
-            } else if node.store.needsCheck(txn) {
+            } else if node.store.needsValidation(txn) {
                 try proposeChecked(.txn, body, for: request, writing: txn, &node)
             } else {
                 propose(.txn, body, for: request, keys: node.store.keyCount(of: txn), &node)
@@ -71,7 +71,8 @@ struct WritePath {
             _ = try parse { () throws(WireError) in try LeaseRevokeRequest(decoding: body) }
             propose(.leaseRevoke, body, for: request, &node)
         case .range, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .hashKV,
-            .barrier, .probe, .changeMembership, .member, .moveLeader, .alarm, .auth, .memory:
+            .barrier, .probe, .changeMembership, .member, .moveLeader, .alarm, .auth,
+            .extensionRequest:
             preconditionFailure("reads and membership changes must not be routed to the write path")
         }
     }
@@ -83,7 +84,7 @@ struct WritePath {
     ) throws(RequestFailure) {
         let body = request.body[...]
         var grant = try parse { () throws(WireError) in try LeaseGrantRequest(decoding: body) }
-        try check { [grant] () throws(EtcdError) in try Validation.check(grant) }
+        try check { [grant] () throws(EtcdError) in try RequestValidation.check(grant) }
         grant.ttl = max(grant.ttl, node.settings.minLeaseSeconds)
         while grant.id == 0 { grant.id = Int64(node.random.next() >> 1) }
         var bytes: [UInt8] = []
@@ -111,7 +112,7 @@ struct WritePath {
             return node.effects.append(.validate(request))
         }
         var request = request
-        request.extras += EntryExtras(checkedRules: valueChecks.revision()).encode()
+        request.extras += EntryExtras(ruleRevision: valueChecks.revision()).encode()
         propose(kind, body, for: request, &node)
     }
 
@@ -127,8 +128,8 @@ struct WritePath {
         let work: Int = Work.ofWrite(
             keys: keys ?? node.store.keyCount(ofEntry: kind, body), bytes: body.count)
         let lane: RequestQueue.Lane = node.isBulk(work) ? .bulkWrites : .smallWrites
-        let deadline: CallDeadline = node.deadline(of: request)
-        if node.queue.isClear(lane, for: request.client), hasRoom(in: lane, node) {
+        let deadline: RequestDeadline = node.deadline(of: request)
+        if node.queue.isClear(lane, for: request.client), isWindowOpen(in: lane, node) {
             return start(kind, body, for: request, work: work, deadline: deadline, &node)
         }
         node.queue.add(
@@ -137,7 +138,7 @@ struct WritePath {
     }
 
     /// Whether the window of small or of bulk writes is open.
-    func hasRoom(in lane: RequestQueue.Lane, _ node: borrowing NodeState) -> Bool {
+    func isWindowOpen(in lane: RequestQueue.Lane, _ node: borrowing NodeState) -> Bool {
         let work: Int = lane == .bulkWrites ? pending.work.bulk : pending.work.small
         if work < node.settings.scheduling.writeWindowWork { return true }
         Bound.writeWindow.reached()
@@ -147,7 +148,7 @@ struct WritePath {
     @inline(__always)
     mutating func start(
         _ kind: EntryKind, _ body: ArraySlice<UInt8>, for request: ClientRequest, work: Int,
-        deadline: CallDeadline, _ node: inout NodeState
+        deadline: RequestDeadline, _ node: inout NodeState
     ) {
         let entry = node.makeEntry(
             kind, sequence: pending.nextSequence, by: request.principal, extras: request.extras,
@@ -156,7 +157,7 @@ struct WritePath {
             request: request.id, entry: entry, work: work, isBulk: node.isBulk(work))
         switch offer(entry, work: write.work, &node) {
         case .sent: write.sentTerm = node.core.term
-        case .busy: write.wasRefused = true
+        case .busy: write.wasRejected = true
         case .noSpace: return failFull(write.request, &node)
         case .mustWait: break
         }
@@ -179,11 +180,11 @@ struct WritePath {
     mutating func offer(_ entry: [UInt8], work: Int, _ node: inout NodeState) -> Offer {
         if node.core.isLeader {
             // During a leadership transfer, the write waits for a leader with disk space.
-            if node.log.isShortOfRoom, !node.core.isTransferring { return .noSpace }
+            if node.log.isDiskFull, !node.core.isTransferring { return .noSpace }
             switch proposeWrite(entry, work: work, from: node.id, &node) {
             case .accepted: return .sent
             case .full:
-                offerAgainSoon(node)
+                scheduleRetry(node)
                 return .busy
             case .notLeader, .transferring, .configurationBusy, .configurationInvalid:
                 return .mustWait
@@ -206,7 +207,7 @@ struct WritePath {
             return .full
         }
         let isBulk: Bool = node.isBulk(work)
-        guard !isBulk || backlog.hasRoom(for: origin, node),
+        guard !isBulk || backlog.hasCapacity(for: origin, node),
             compactor.admitWrite(byteCount: entry.count, &node)
         else { return .full }
         let result: Raft.ProposeResult = node.proposeHere(entry)
@@ -227,10 +228,10 @@ extension NodeState {
         _ kind: EntryKind, sequence: UInt64 = 0, by principal: Principal? = nil,
         extras: [UInt8] = [], _ body: ArraySlice<UInt8>
     ) -> [UInt8] {
-        let isTimed = store.rules.version > ClusterRules.firstVersion
+        let isTimed = store.versionRecord.clusterVersion > ClusterVersionRecord.firstVersion
         return Envelope.encode(
             kind: kind, origin: Origin(member: id, boot: boot, sequence: sequence),
-            authRevision: principal?.provenAt ?? 0,
+            authRevision: principal?.authRevision ?? 0,
             time: isTimed ? (core.isLeader ? entryClock.next(now: now) : 0) : nil,
             user: principal?.name[...] ?? [], extras: isTimed ? extras[...] : [], body: body)
     }
@@ -244,7 +245,7 @@ extension NodeState {
             Bound.unsyncedBytes.reached()
             return .full
         }
-        guard hasRoom(for: entry, isConfiguration: configuration != nil) else { return .full }
+        guard hasDiskSpace(for: entry, isConfiguration: configuration != nil) else { return .full }
         let result = core.propose(
             Raft.Proposal(
                 byteCount: UInt32(entry.count), digest: entryDigest(entry),
@@ -279,19 +280,19 @@ extension WritePath {
         else { return }
         node.wait = .entry(index)
         if case .configuration = result.outcome {
-            node.answerChange(write)
+            node.respondToMembershipChange(write)
         } else if case .failure(let error) = result.outcome, error.code == .aborted,
             valueChecks != nil,
             let request = ClientRequest(revalidating: envelope, id: write.request)
         {
-            node.effects.append(.checkAgain(request))
+            node.effects.append(.revalidate(request))
         } else {
-            answer(write, with: result, &node)
+            respond(write, with: result, &node)
         }
         node.wait = .none
     }
 
-    private func answer(_ write: PendingWrite, with result: ApplyResult, _ node: inout NodeState) {
+    private func respond(_ write: PendingWrite, with result: ApplyResult, _ node: inout NodeState) {
         var message: [UInt8] = []
         switch result.encodeResponse(node.responseHeader, into: &message) {
         case .encoded: node.respond(write.request, message)

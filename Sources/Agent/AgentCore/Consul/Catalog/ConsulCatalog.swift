@@ -47,7 +47,7 @@ actor ConsulCatalog {
 
     func respond(
         to query: CatalogQuery, _ options: BlockingOptions, isConsistent: Bool
-    ) async throws(ConsulError) -> HTTPAnswer {
+    ) async throws(ConsulError) -> HTTPReply {
         if view.known.source == .nothing, view.known.interruption == nil {
             await updated.wait(until: .now() + Self.startWait)
         }
@@ -65,7 +65,7 @@ actor ConsulCatalog {
         while view.known.source != .nothing, index[query.topic] <= after, options.mayWait {
             await signals.next(query.topic).wait(until: options.deadline)
         }
-        return HTTPAnswer(body: try body(for: query)).indexed(
+        return HTTPReply(body: try body(for: query)).indexed(
             max(index[query.topic], isVerified ? after : 0),
             hasLeader: view.known.interruption == nil)
     }

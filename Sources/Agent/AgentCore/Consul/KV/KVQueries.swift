@@ -15,7 +15,7 @@ actor KVQueries {
     private typealias Read = Task<Result<Reading, KVClientError>, Never>
 
     /// Without a watch, for lack of permission, queries poll at this interval.
-    private static let retryPause: Duration = .seconds(10)
+    private static let retryInterval: Duration = .seconds(10)
 
     private let store: KVStore
     private let log: Logger
@@ -92,7 +92,7 @@ actor KVQueries {
                         "cannot watch keys, so blocking KV queries fall back to polling: \(error)")
                 }
                 signals.fireAll()
-                try? await Task.sleep(for: Self.retryPause)
+                try? await Task.sleep(for: Self.retryInterval)
             }
             await watch.cancel()
         }

@@ -9,7 +9,7 @@ struct KVRoutes: Sendable {
     let store: KVStore
     let queries: KVQueries
 
-    func respond(to request: ConsulRequest, key: [UInt8]) async throws(ConsulError) -> HTTPAnswer {
+    func respond(to request: ConsulRequest, key: [UInt8]) async throws(ConsulError) -> HTTPReply {
         try request.require(.GET, .PUT, .DELETE)
         guard !request.has("acquire"), !request.has("release") else {
             throw .unsupported("sessions and locks; use etcd's lock API")
@@ -24,7 +24,7 @@ struct KVRoutes: Sendable {
         guard isRead else { return try await write(request, selection) }
         let options = try BlockingOptions(request)
         let reading = try await Self.onStore { try await queries.query(selection, options) }
-        return Self.answer(reading.snapshot, selection, request).indexed(reading.index)
+        return Self.response(reading.snapshot, selection, request).indexed(reading.index)
     }
 
     private func checkExposed(_ selection: KVSelection) throws(ConsulError) {
@@ -52,26 +52,26 @@ struct KVRoutes: Sendable {
 
     // MARK: - Reads
 
-    private static func answer(
+    private static func response(
         _ snapshot: KVSnapshot, _ selection: KVSelection, _ request: ConsulRequest
-    ) -> HTTPAnswer {
+    ) -> HTTPReply {
         guard let first = snapshot.entries.first else {
             let isRoot = selection.kind == .names && selection.key.isEmpty
-            return isRoot ? HTTPAnswer(.array([])) : HTTPAnswer(text: "", .notFound)
+            return isRoot ? HTTPReply(.array([])) : HTTPReply(text: "", .notFound)
         }
         switch selection.kind {
         case .names:
             let separator = Array((request["separator"] ?? request["seperator"] ?? "").utf8)
-            return HTTPAnswer(.strings(names(in: snapshot, under: selection.key, separator)))
+            return HTTPReply(.strings(names(in: snapshot, under: selection.key, separator)))
         case .key where request.has("raw"):
             // A browser must not run a stored page.
-            return HTTPAnswer(
+            return HTTPReply(
                 type: "text/plain; charset=utf-8",
                 headers: [
                     "X-Content-Type-Options": "nosniff", "Content-Security-Policy": "sandbox",
                 ],
                 body: ByteBuffer(bytes: first.pair.value))
-        case .key, .tree: return HTTPAnswer(.array(snapshot.entries.map(json)))
+        case .key, .tree: return HTTPReply(.array(snapshot.entries.map(json)))
         }
     }
 
@@ -102,7 +102,7 @@ struct KVRoutes: Sendable {
 
     private func write(
         _ request: ConsulRequest, _ selection: KVSelection
-    ) async throws(ConsulError) -> HTTPAnswer {
+    ) async throws(ConsulError) -> HTTPReply {
         let cas = try Self.number("cas", request).map { Int64(clamping: $0) }
         let flags = try Self.number("flags", request) ?? 0
         guard cas == nil || selection.kind == .key else {
@@ -121,7 +121,7 @@ struct KVRoutes: Sendable {
             return true
         }
         // Some clients compare the whole body with `true`.
-        return HTTPAnswer(body: ByteBuffer(string: String(succeeded)))
+        return HTTPReply(body: ByteBuffer(string: String(succeeded)))
     }
 
     private static func number(_ name: String, _ request: ConsulRequest) throws(ConsulError)

@@ -15,19 +15,19 @@ struct AgentRoutes: Sendable {
     // MARK: - Reads
 
     /// Nil if the path is none of these routes.
-    func read(_ path: String, _ request: ConsulRequest) async throws(ConsulError) -> HTTPAnswer? {
+    func read(_ path: String, _ request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
         let id = path.suffix(after: "service/")
         guard id != nil || ["self", "members", "services", "checks"].contains(path) else {
             return nil
         }
         try request.require(.GET)
         let view = await catalog.view
-        if path == "self" { return HTTPAnswer(Self.describe(view.ownNode)) }
+        if path == "self" { return HTTPReply(Self.describe(view.ownNode)) }
         if path == "members" {
             guard view.known.source != .nothing else {
                 throw ConsulError(.internalServerError, view.known.incompleteReason)
             }
-            return HTTPAnswer(.array(view.nodes(with: view.entries()).map(Self.member)))
+            return HTTPReply(.array(view.nodes(with: view.entries()).map(Self.member)))
         }
         let entries = await localEntries()
         let example = CatalogEntry.example
@@ -36,12 +36,12 @@ struct AgentRoutes: Sendable {
             guard let entry = entries.first(where: { $0.id == id }) else {
                 throw ConsulError(.notFound, "unknown service ID: \(id)")
             }
-            return HTTPAnswer(entry.serviceJSON)
+            return HTTPReply(entry.serviceJSON)
         }
         if path == "services" {
             let filter = try Filter(request, example: example.serviceJSON)
             let selected = entries.filter { filter?.accepts($0.serviceJSON) ?? true }
-            return HTTPAnswer(CatalogEntry.byID(selected, \.serviceJSON))
+            return HTTPReply(CatalogEntry.byID(selected, \.serviceJSON))
         }
         let filter = try Filter(request, example: example.node.json(.serfHealth, of: example))
         let reason = await services.registrations.nodeMaintenance
@@ -54,7 +54,7 @@ struct AgentRoutes: Sendable {
         if let check = reason.map(ServiceInstance.Check.nodeMaintenance) {
             checks.insert((check.id, view.ownNode.json(check)), at: 0)
         }
-        return HTTPAnswer(.object(checks.filter { filter?.accepts($1) ?? true }))
+        return HTTPReply(.object(checks.filter { filter?.accepts($1) ?? true }))
     }
 
     /// This node's entries. They are read from the health monitor, so that they are current during

@@ -13,14 +13,14 @@ actor LocalServices {
     private var defined: [ServiceDefinition] = []
     /// The node's checks from files, which `defined` already includes.
     private var nodeChecks: [CheckDefinition] = []
-    private var coverage: Coverage = .some
+    private var coverage: LoadProgress = .partial
     /// The latest update of the monitor. Each waits for the one before, to keep their order.
     private var lastUpdate: Task<Void, Never>?
 
     init(_ monitor: HealthMonitor, _ settings: AgentSettings, log: Logger) {
         self.monitor = monitor
         self.log = log
-        let path = settings.stateFolder + "/registrations"
+        let path = settings.stateDirectory + "/registrations"
         file = settings.consul.map { _ in LocalCacheFile(path: path, isPrivate: true) }
         for record in file?.read() ?? [] {
             do {
@@ -35,7 +35,8 @@ actor LocalServices {
     var all: [ServiceDefinition] { registrations.merged(with: defined, nodeChecks: nodeChecks) }
 
     func define(
-        _ services: [ServiceDefinition], _ coverage: Coverage, nodeChecks: [CheckDefinition] = []
+        _ services: [ServiceDefinition], _ coverage: LoadProgress,
+        nodeChecks: [CheckDefinition] = []
     ) async {
         (defined, self.coverage, self.nodeChecks) = (services, coverage, nodeChecks)
         await updateMonitor()
@@ -81,7 +82,8 @@ actor LocalServices {
     func reap(at now: ContinuousClock.Instant) async {
         for (_, health) in await monitor.state {
             let id = health.definition.consulID
-            guard let removal = health.removal, now >= removal, registrations.services[id] != nil
+            guard let removal = health.deregistrationTime, now >= removal,
+                registrations.services[id] != nil
             else { continue }
             log.warning("deregistering a service that stayed critical", metadata: ["id": "\(id)"])
             // A failure is retried in the next round.

@@ -45,7 +45,9 @@ struct RegistrationBody {
         case .object(let members):
             let kept = members.compactMap { member in
                 // Empty values in `Meta` are significant.
-                if plain(member.name) == "meta", case .object = member.node.value { return member }
+                if normalized(member.name) == "meta", case .object = member.node.value {
+                    return member
+                }
                 return pruned(member.node).map { FileNode.Member(name: member.name, node: $0) }
             }
             return kept.isEmpty ? nil : FileNode(line: node.line, value: .object(kept))
@@ -54,14 +56,16 @@ struct RegistrationBody {
 
     /// Normalizes a name as `FileObject` does. Otherwise a check under another spelling would
     /// bypass the validation here.
-    private static func plain(_ name: String) -> String { FileObject.plain(name) }
+    private static func normalized(_ name: String) -> String { FileObject.normalized(name) }
 
     private mutating func take(_ name: String) -> FileNode? {
-        defer { members.removeAll { Self.plain($0.name) == name } }
-        return members.last { Self.plain($0.name) == name }?.node
+        defer { members.removeAll { Self.normalized($0.name) == name } }
+        return members.last { Self.normalized($0.name) == name }?.node
     }
 
-    private func has(_ name: String) -> Bool { members.contains { Self.plain($0.name) == name } }
+    private func has(_ name: String) -> Bool {
+        members.contains { Self.normalized($0.name) == name }
+    }
 
     private mutating func takeText(_ name: String) throws(ConsulError) -> String? {
         guard let node = take(name) else { return nil }
@@ -96,7 +100,7 @@ struct RegistrationBody {
             var object = try FileObject(node, what)
             return try read(&object)
         } catch {
-            var fault = error as? FileFault ?? FileFault(cause: "\(error)")
+            var fault = error as? DefinitionError ?? DefinitionError(cause: "\(error)")
             fault.line = nil
             throw ConsulError(.badRequest, "Invalid \(what): \(fault)")
         }

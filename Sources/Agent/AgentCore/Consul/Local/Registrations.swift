@@ -33,14 +33,18 @@ struct Registrations: Sendable {
     {
         let definedChecks = Dictionary(defined.map { ($0.consulID, $0.checks) }) { first, _ in first
         }
-        let registered = services.values.map(\.definition).sorted { $0.place < $1.place }.map {
+        let registered = services.values.map(\.definition).sorted {
+            $0.qualifiedID < $1.qualifiedID
+        }.map {
             var service = $0
             service.checks = definedChecks[service.localID] ?? nodeChecks
             return service
         }
-        let places = Set(registered.map(\.place))
+        let places = Set(registered.map(\.qualifiedID))
         let added = Dictionary(grouping: checks, by: \.service)
-        let kept = defined.filter { services[$0.consulID] == nil && !places.contains($0.place) }
+        let kept = defined.filter {
+            services[$0.consulID] == nil && !places.contains($0.qualifiedID)
+        }
         return (kept + registered).map { service in
             var service = service
             let id = service.consulID
@@ -60,9 +64,10 @@ struct Registrations: Sendable {
         _ service: Service, checks new: [Check], replacesChecks: Bool
     ) throws(ConsulError) {
         let id = service.definition.localID
-        let place = service.definition.place
-        if let other = services.first(where: { $0.key != id && $0.value.definition.place == place })
-        {
+        let place = service.definition.qualifiedID
+        if let other = services.first(where: {
+            $0.key != id && $0.value.definition.qualifiedID == place
+        }) {
             throw ConsulError(
                 .conflict, "the instance \(other.key) has the same key in the store; use another ID"
             )
@@ -141,7 +146,7 @@ struct Registrations: Sendable {
             }
         case .maintenance: maintenance[String(record.key.dropFirst(kind.count + 1))] = try reason()
         case .nodeMaintenance: nodeMaintenance = try reason()
-        case nil: throw FileFault(cause: "unknown kind of record")
+        case nil: throw DefinitionError(cause: "unknown kind of record")
         }
     }
 }

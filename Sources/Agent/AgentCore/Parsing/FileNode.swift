@@ -1,0 +1,142 @@
+import JSONCoding
+import YAMLParsing
+
+/// A value in a definition file, with its line. Numbers and booleans are kept as strings, because
+/// only the consumer has the expected type.
+package struct FileNode: Hashable, Sendable {
+    package indirect enum Value: Hashable, Sendable {
+        case empty
+        case text(String)
+        case list([FileNode])
+        case object([Member])
+    }
+
+    /// A property of an object.
+    package struct Member: Hashable, Sendable {
+        /// The name as written in the file.
+        package let name: String
+        /// The property's value.
+        package let node: FileNode
+    }
+
+    /// The 1-based line.
+    package let line: Int
+    package let value: Value
+
+    /// The maximum nesting depth of lists and objects.
+    static let maxDepth: Int = YAMLFile.maxDepth
+
+    /// The elements of a list; any other value is a list of one.
+    var elements: [FileNode] {
+        if case .list(let elements) = value { elements } else { [self] }
+    }
+
+    /// Whether it is an object or a list of objects.
+    var holdsObjects: Bool {
+        elements.allSatisfy { if case .object = $0.value { true } else { false } }
+    }
+
+    /// The members of an object, or of a list of objects, which is how JSON represents HCL blocks.
+    var mergedMembers: [Member]? {
+        guard holdsObjects, !elements.isEmpty else { return nil }
+        return elements.flatMap { element -> [Member] in
+            if case .object(let members) = element.value { members } else { [] }
+        }
+    }
+
+    /// Whether it holds nothing but empty strings, lists and objects, which Go treats as unset.
+    var isBlank: Bool {
+        switch value {
+        case .empty: true
+        case .text(let text): text.isEmpty
+        case .list(let elements): elements.allSatisfy(\.isBlank)
+        case .object(let members): members.isEmpty
+        }
+    }
+
+    /// Parses a file: as TOML or HCL if it has that extension, otherwise as JSON or else YAML. As
+    /// in HashiCorp's tools, an HCL file can hold JSON, and a file with an unknown extension can
+    /// hold HCL.
+    package static func read(_ bytes: [UInt8], name: String = "") throws(DefinitionError)
+        -> FileNode
+    {
+        if name.hasSuffix(".toml") { return try TOMLReader.read(bytes) }
+        // Editors on Windows add a byte order mark.
+        let mark: [UInt8] = [0xef, 0xbb, 0xbf]
+        let text = bytes.starts(with: mark) ? Array(bytes.dropFirst(mark.count)) : bytes
+        let first = text.first { $0 > 0x20 }
+        if name.hasSuffix(".hcl"), first != UInt8(ascii: "{") { return try HCLReader.read(bytes) }
+        guard let first else { throw DefinitionError(cause: "the file is empty") }
+        if ![".json", ".yaml", ".yml"].contains(where: name.hasSuffix),
+            let root = try? HCLReader.read(bytes), !root.isBlank
+        {
+            return root
+        }
+        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else {
+            return try readYAML(bytes)
+        }
+        do throws(DefinitionError) {
+            return try readJSON(text)
+        } catch {
+            // YAML's flow style has braces as well, but usually unquoted keys.
+            let isMeantAsJSON = text.drop { $0 <= 0x20 || $0 == first }.first == UInt8(ascii: "\"")
+            guard !isMeantAsJSON else { throw error }
+            guard name.hasSuffix(".json") else { return try readYAML(bytes) }
+            guard let root = try? readYAML(bytes) else { throw error }
+            return root
+        }
+    }
+
+    private static func readJSON(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+        let root: YAMLNode
+        do throws(JSONReader.ParseError) {
+            root = try YAMLNode.parseJSON(bytes, maxDepth: maxDepth)
+        } catch {
+            let line = bytes.prefix(error.offset).count { $0 == 0x0a } + 1
+            let place = error.path.isEmpty ? "" : "\(error.path): "
+            throw DefinitionError(line: line, cause: place + error.reason)
+        }
+        do { return try convert(root) } catch { throw fault(error) }
+    }
+
+    private static func readYAML(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+        do throws(YAMLFileError) {
+            let root = try YAMLFile.read(
+                bytes, secondDocumentRemedy: "move it to a separate file, or remove the ---",
+                convert: convert)
+            return root ?? FileNode(line: 1, value: .empty)
+        } catch {
+            throw fault(error)
+        }
+    }
+
+    private static func fault(_ error: YAMLFileError) -> DefinitionError {
+        DefinitionError(line: error.line, cause: error.cause, remedy: error.remedy)
+    }
+
+    private static func convert(_ node: YAMLNode) throws(YAMLFileError) -> FileNode {
+        let value: Value =
+            switch node.content {
+            case .scalar(let text, _, _): node.isNull ? .empty : .text(text)
+            case .sequence(let elements): .list(try elements.map(convert))
+            case .mapping(let entries): .object(try members(entries))
+            }
+        return FileNode(line: node.line, value: value)
+    }
+
+    /// Drops merged entries that are overridden. Other duplicates stay for `FileObject` to report.
+    private static func members(_ entries: [YAMLNode.Entry]) throws(YAMLFileError) -> [Member] {
+        let lastIndex = Dictionary(zip(entries.map(\.key.text), entries.indices)) { $1 }
+        var members: [Member] = []
+        for (index, entry) in entries.enumerated() {
+            guard let name = entry.key.text else {
+                throw YAMLFileError(
+                    line: entry.key.line, cause: "a mapping key must be a string",
+                    remedy: "write `name: value`")
+            }
+            if entry.isMerged, lastIndex[name] != index { continue }
+            members.append(Member(name: name, node: try convert(entry.value)))
+        }
+        return members
+    }
+}

@@ -1,0 +1,200 @@
+/// Parses the HCL of consul-template and Consul agent files: attributes, and blocks in braces.
+/// Blocks with the same name form a list.
+struct HCLReader: TextScanner {
+    let text: [Character]
+    var position = 0
+    var line = 1
+
+    private static let maxInterpolationLength: Int = 256
+
+    private init(_ text: [Character]) { self.text = text }
+
+    /// Parses a whole file.
+    static func read(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+        var reader = HCLReader(try characters(of: bytes))
+        let members = try reader.readMembers(depth: 0)
+        guard reader.next == nil else { throw reader.fault("unmatched }") }
+        return FileNode(line: 1, value: .object(members))
+    }
+
+    // MARK: - Blocks
+
+    /// Reads attributes and blocks up to a closing brace or the end of the file.
+    private mutating func readMembers(depth: Int) throws(DefinitionError) -> [FileNode.Member] {
+        var members: [FileNode.Member] = []
+        var blocks: [String: [FileNode]] = [:]
+        while try skipSpace(), next != "}" {
+            let name = try readName()
+            _ = try skipSpace()
+            if take("=") {
+                members.append(FileNode.Member(name: name, node: try readValue(depth: depth)))
+            } else {
+                let block = try readBlock(of: name, depth: depth)
+                // The first block is a placeholder until all blocks with its name are read.
+                if blocks[name] == nil { members.append(FileNode.Member(name: name, node: block)) }
+                blocks[name, default: []].append(block)
+            }
+            _ = try skipSpace()
+            _ = take(",")
+        }
+        return members.map { member in
+            guard let all = blocks[member.name], all.count > 1, member.node == all[0] else {
+                return member
+            }
+            return FileNode.Member(
+                name: member.name, node: FileNode(line: member.node.line, value: .list(all)))
+        }
+    }
+
+    /// Reads `{ ... }`, or `"label" { ... }`, which is a nested block.
+    private mutating func readBlock(of name: String, depth: Int) throws(DefinitionError) -> FileNode
+    {
+        guard depth < FileNode.maxDepth else { throw fault("blocks are nested too deeply") }
+        let start = line
+        if next == "\"" {
+            let label = try readString()
+            _ = try skipSpace()
+            let block = try readBlock(of: label, depth: depth + 1)
+            return FileNode(
+                line: start, value: .object([FileNode.Member(name: label, node: block)]))
+        }
+        guard take("{") else { throw fault("expected = or { after \(name)") }
+        let members = try readMembers(depth: depth + 1)
+        guard take("}") else {
+            throw DefinitionError(line: start, cause: "the block that begins here is not closed")
+        }
+        return FileNode(line: start, value: .object(members))
+    }
+
+    private mutating func readName() throws(DefinitionError) -> String {
+        if next == "\"" { return try readString() }
+        let name = takeAll { $0.isLetter || $0.isNumber || "_-.".contains($0) }
+        guard !name.isEmpty else { throw fault("expected a name") }
+        return name
+    }
+
+    // MARK: - Values
+
+    private mutating func readValue(depth: Int) throws(DefinitionError) -> FileNode {
+        guard try skipSpace() else { throw fault("expected a value at the end of the file") }
+        let start = line
+        switch next {
+        case "\"": return FileNode(line: start, value: .text(try readString()))
+        case "<": return FileNode(line: start, value: .text(try readHeredoc()))
+        case "{": return try readBlock(of: "", depth: depth)
+        case "[": return FileNode(line: start, value: .list(try readList(depth: depth + 1)))
+        default: return FileNode(line: start, value: .text(try readWord()))
+        }
+    }
+
+    private mutating func readList(depth: Int) throws(DefinitionError) -> [FileNode] {
+        guard depth < FileNode.maxDepth else { throw fault("lists are nested too deeply") }
+        position += 1
+        var elements: [FileNode] = []
+        while true {
+            guard try skipSpace() else { throw fault("the list is not closed") }
+            if take("]") { return elements }
+            elements.append(try readValue(depth: depth))
+            guard try skipSpace(), take(",") || next == "]" else {
+                throw fault("expected a comma or ]")
+            }
+        }
+    }
+
+    private mutating func readString() throws(DefinitionError) -> String {
+        position += 1
+        var result = ""
+        while let character = next, !character.isNewline {
+            if let end = interpolationEnd {
+                result += String(text[position...end])
+                position = end + 1
+                continue
+            }
+            position += 1
+            switch character {
+            case "\"": return result
+            case "\\": result += try readEscape()
+            default: result.append(character)
+            }
+        }
+        throw fault("unterminated string")
+    }
+
+    /// The end of the `${ ... }` that begins here. HCL keeps it verbatim, even if it contains
+    /// quotes.
+    private var interpolationEnd: Int? {
+        guard text[position...].starts(with: ["$", "{"]) else { return nil }
+        var (depth, quoteCount) = (0, 0)
+        for index in (position + 1..<text.count).prefix(Self.maxInterpolationLength) {
+            switch text[index] {
+            case "{": depth += 1
+            case "}": depth -= 1
+            case "\"": quoteCount += 1
+            // Released versions decode escapes here, and an unclosed `${` is plain text to them.
+            case "\\": return nil
+            default: if text[index].isNewline { return nil }
+            }
+            if depth == 0 { return quoteCount.isMultiple(of: 2) ? index : nil }
+        }
+        return nil
+    }
+
+    /// Reads a heredoc between `<<WORD` and `WORD`. With `<<-WORD`, the indentation of the closing
+    /// line is removed from all lines.
+    private mutating func readHeredoc() throws(DefinitionError) -> String {
+        let start = line
+        position += 1
+        guard take("<") else { throw fault("expected a value") }
+        let isIndented = take("-")
+        let word = takeAll { $0.isLetter || $0.isNumber || $0 == "_" }
+        guard !word.isEmpty, next?.isNewline == true else {
+            throw fault("expected a heredoc delimiter after <<", remedy: "write <<EOF")
+        }
+        var lines: [String] = []
+        while next != nil {
+            step()
+            let content = takeAll { _ in true }
+            let space = content.prefix { $0.isWhitespace }
+            guard content.dropFirst(space.count) != word else {
+                let isRemoved = isIndented && lines.allSatisfy { $0.hasPrefix(space) }
+                return lines.map { $0.dropFirst(isRemoved ? space.count : 0) + "\n" }.joined()
+                    + (isIndented ? "" : space)
+            }
+            lines.append(content)
+        }
+        throw DefinitionError(
+            line: start, cause: "the heredoc that begins here is not closed",
+            remedy: "end it with \(word) on a line of its own")
+    }
+
+    // MARK: - Whitespace
+
+    /// Skips whitespace and comments; returns false at the end of the file.
+    private mutating func skipSpace() throws(DefinitionError) -> Bool {
+        while let character = next {
+            if character.isWhitespace {
+                step()
+            } else if character == "#" || text[position...].starts(with: ["/", "/"]) {
+                _ = takeAll { _ in true }
+            } else if text[position...].starts(with: ["/", "*"]) {
+                try skipLongComment()
+            } else {
+                return true
+            }
+        }
+        return false
+    }
+
+    private mutating func skipLongComment() throws(DefinitionError) {
+        let start = line
+        position += 2
+        while next != nil {
+            if text[position...].starts(with: ["*", "/"]) {
+                position += 2
+                return
+            }
+            step()
+        }
+        throw DefinitionError(line: start, cause: "the comment that begins here is not closed")
+    }
+}

@@ -1,0 +1,46 @@
+/// Data that a template read in its last rendering. The template is rendered again when that data
+/// changes.
+enum TemplateDependency: Hashable, Sendable {
+    case key([UInt8])
+    case prefix([UInt8])
+    case service(String)
+    /// The list of all services or of all nodes.
+    case allServices
+    case file(String)
+    /// The addresses of a host.
+    case host(String)
+
+    /// Whether a change of these keys may affect the data.
+    func isAffected(_ keys: Set<[UInt8]>) -> Bool {
+        switch self {
+        case .key(let key): keys.contains(key)
+        case .prefix(let prefix): keys.contains { $0.starts(with: prefix) }
+        case .service, .allServices, .file, .host: false
+        }
+    }
+
+    /// Whether a change of these services may affect the data.
+    func isAffected(_ services: Set<String>) -> Bool {
+        switch self {
+        case .service(let name): services.contains { $0.lowercased() == name.lowercased() }
+        case .allServices: !services.isEmpty
+        case .key, .prefix, .file, .host: false
+        }
+    }
+
+    /// The key prefix to watch; nil if the dependency is not on keys.
+    ///
+    /// For a single key it is the parent prefix: templates that read one key usually read its
+    /// siblings too, and all of them then share one watch.
+    var prefix: [UInt8]? {
+        switch self {
+        case .prefix(let prefix): return prefix
+        case .key(let key):
+            let slash = UInt8(ascii: "/")
+            let folder = key.lastIndex(of: slash).map { key[...$0] } ?? []
+            // The parent of a top-level key would be the whole store.
+            return folder.contains { $0 != slash } ? Array(folder) : key
+        case .service, .allServices, .file, .host: return nil
+        }
+    }
+}

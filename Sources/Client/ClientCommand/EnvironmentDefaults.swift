@@ -1,0 +1,42 @@
+import Glibc
+import Settings
+
+/// The defaults for omitted flags. The order of precedence is `MARTLET_*` variables, `ETCDCTL_*`
+/// variables, then the profile.
+package struct EnvironmentDefaults {
+    package struct Setting {
+        /// The variable or profile line that set it, for error messages.
+        package let source: String
+        package let text: String
+        var isInProfile = false
+    }
+
+    private static let prefixes = ["MARTLET_", "ETCDCTL_"]
+
+    private let environment: (String) -> String?
+    private let profile: Profile?
+
+    package init(environment: @escaping (String) -> String?, profile: Profile? = nil) {
+        self.environment = environment
+        self.profile = profile
+    }
+
+    /// A flag's default, or nil. An empty variable is treated as unset, as in etcdctl.
+    package subscript(flag: String) -> Setting? {
+        for variable in Self.variables(for: flag) {
+            if let text = environment(variable), !text.isEmpty {
+                return Setting(source: variable, text: text)
+            }
+        }
+        return profile?[flag]
+    }
+
+    package static func variables(for flag: String) -> [String] {
+        prefixes.map { $0 + flag.uppercased().replacing("-", with: "_") }
+    }
+
+    /// Reads an environment variable.
+    package static func environment(_ name: String) -> String? {
+        getenv(name).map { String(rawCString: $0) }
+    }
+}

@@ -1,0 +1,184 @@
+import EtcdMessages
+import EtcdWire
+import HTTP2
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// A held lock, or the leadership of an election. Both use the same queue of keys.
+public struct LockHandle: Equatable, Sendable {
+    /// The lock's or election's name.
+    public let name: [UInt8]
+    /// The key that exists while the lock is held.
+    public let key: [UInt8]
+    /// A number that increases with each holder. Pass it to the protected resource, which should
+    /// reject smaller ones: a paused process can keep working long after it has lost the lock.
+    public let fencingToken: Int64
+    /// The lease that the key is attached to.
+    public let leaseID: Int64
+
+    /// A transaction condition that is true only while the lock is held.
+    public var isHeld: Etcd.Compare {
+        var condition = Etcd.Compare()
+        condition.key = Data(key)
+        condition.target = .create
+        condition.result = .equal
+        condition.createRevision = fencingToken
+        return condition
+    }
+}
+
+/// The lock or leadership was lost, or may have been lost, while it was in use.
+public struct LockLostError: Error, Equatable, Sendable, CustomStringConvertible {
+    /// The lock's or election's name.
+    public let name: [UInt8]
+    /// Why the lease could not be renewed in time; nil if it was revoked or had expired.
+    public let cause: KVClientError?
+
+    /// A one-line message.
+    public var description: String {
+        let reason =
+            cause.map { "its lease was not renewed in time: \($0)" }
+            ?? "its lease was revoked or has expired"
+        return "\"\(String(decoding: name, as: UTF8.self))\" was lost: \(reason)"
+    }
+}
+
+extension KVClient {
+    /// Runs `body` while holding a distributed lock.
+    ///
+    /// Waiters acquire the lock in FIFO order, without a timeout; cancel the task to give up. The
+    /// lock is released when `body` returns, or within `ttlSeconds` if the process dies. If the
+    /// lock is lost, this cancels `body` and throws `LockLostError`.
+    ///
+    /// - Parameter value: the value of the lock's key, which other clients can read.
+    public func withLock<Value: Sendable>(
+        _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
+        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+    ) async throws -> Value {
+        let requestedAt = ContinuousClock.now
+        let lease = try await leaseGrant(ttlSeconds: ttlSeconds)
+        // Revoke in a new task, so that waiters do not have to wait for the lease to expire even if
+        // this task is cancelled.
+        func release() async { await Task { _ = try? await leaseRevoke(lease.id) }.value }
+        do {
+            let value = try await withThrowingTaskGroup(of: Value.self) { group in
+                defer { group.cancelAll() }
+                group.addTask {
+                    throw try await self.renewUntilLost(
+                        lease.id, lease.ttl, since: requestedAt, name)
+                }
+                group.addTask {
+                    let lock = try await self.campaign(for: name, value, lease: lease.id)
+                    return try await body(lock)
+                }
+                guard let value = try await group.next() else {
+                    throw KVClientError.cancelledByCaller
+                }
+                return value
+            }
+            await release()
+            return value
+        } catch {
+            await release()
+            throw error
+        }
+    }
+
+    /// Campaigns in an election, and runs `body` as the leader. Behaves like `withLock`.
+    public func withLeadership<Value: Sendable>(
+        of election: [UInt8], value: [UInt8], ttlSeconds: Int64 = 10,
+        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+    ) async throws -> Value {
+        try await withLock(election, value: value, ttlSeconds: ttlSeconds, body)
+    }
+
+    /// Replaces the value that the leader publishes to the election's observers.
+    public func proclaim(_ value: [UInt8], as lock: LockHandle) async throws(KVClientError) {
+        var request = V3electionpb_ProclaimRequest()
+        request.leader.name = Data(lock.name)
+        request.leader.key = Data(lock.key)
+        request.leader.rev = lock.fencingToken
+        request.leader.lease = lock.leaseID
+        request.value = Data(value)
+        let _: V3electionpb_ProclaimResponse = try await call(.proclaim, request, effect: .writes)
+    }
+
+    /// The key and value of the leader or lock holder; nil if there is none.
+    public func leader(of election: [UInt8]) async throws(KVClientError) -> Etcd.KeyValue? {
+        try await firstCandidate(Self.candidates(election)).kvs.first
+    }
+
+    /// Calls the closure with the current leader, and again whenever the leader or its value
+    /// changes. Nil means that there is no leader. Runs until the task is cancelled.
+    public func followLeader(
+        of election: [UInt8], _ tell: (Etcd.KeyValue?) async throws -> Void
+    ) async throws {
+        var changes = leaderChanges(of: election).makeAsyncIterator()
+        while true { try await tell(try await changes.nextChange()) }
+    }
+
+    static func candidates(_ election: [UInt8]) -> KeyRange {
+        .prefix(election + [UInt8(ascii: "/")])
+    }
+
+    func firstCandidate(
+        _ candidates: KeyRange
+    ) async throws(KVClientError) -> Etcd.RangeResponse {
+        var request = Etcd.RangeRequest.keys(candidates)
+        request.sortOrder = .ascend
+        request.sortTarget = .create
+        request.limit = 1
+        return try await range(request)
+    }
+
+    private func campaign(
+        for name: [UInt8], _ value: [UInt8], lease: Int64
+    ) async throws(KVClientError) -> LockHandle {
+        var request = V3electionpb_CampaignRequest()
+        request.name = Data(name)
+        request.lease = lease
+        request.value = Data(value)
+        // A retry is safe: the same lease maps to the same place in the queue.
+        let response: V3electionpb_CampaignResponse = try await call(
+            .campaign, request, effect: .reads, timeout: Self.longWait)
+        return LockHandle(
+            name: name, key: Array(response.leader.key), fencingToken: response.leader.rev,
+            leaseID: lease)
+    }
+
+    private static let longWait = Duration.seconds(365 * 86_400)
+
+    /// Renews a lease until it is lost or may be lost, and returns the reason. Throws if the task
+    /// is cancelled.
+    private func renewUntilLost(
+        _ lease: Int64, _ grantedSeconds: Int64, since granted: ContinuousClock.Instant,
+        _ name: [UInt8]
+    ) async throws -> LockLostError {
+        let life = Duration.seconds(grantedSeconds)
+        var end = granted + life
+        var lastError: KVClientError?
+        var pause = life / 3
+        while true {
+            try await Task.sleep(for: min(pause, max(end - .now, .zero)))
+            let requestedAt = ContinuousClock.now
+            // The client's TTL starts before the server's, so the client stops working before the
+            // server grants the lock to the next waiter.
+            guard requestedAt < end else { return LockLostError(name: name, cause: lastError) }
+            do throws(KVClientError) {
+                let response = try await leaseKeepAlive(lease, timeout: end - requestedAt)
+                guard response.ttl > 0 else { return LockLostError(name: name, cause: nil) }
+                end = requestedAt + life
+                pause = life / 3
+            } catch {
+                guard !Task.isCancelled else { throw error }
+                guard error.isRetryable else { return LockLostError(name: name, cause: error) }
+                lastError = error
+                pause = life / 10
+            }
+        }
+    }
+}

@@ -1,0 +1,32 @@
+import FileAccess
+
+/// A file that caches the last known instances, for startup while no endpoint is reachable. Each
+/// line holds an instance's key as a JSON string, and its record.
+public struct InstanceCache: Sendable {
+    private let file: LocalCacheFile
+    private let keys: InstanceKeys
+
+    /// Creates a cache at a path, which does not have to exist yet.
+    public init(path: String, keys: InstanceKeys = InstanceKeys()) {
+        file = LocalCacheFile(path: path, isPrivate: false)
+        self.keys = keys
+    }
+
+    /// Replaces the file atomically.
+    public func write(_ instances: [ServiceInstance]) throws {
+        let records = instances.map { instance -> LocalCacheFile.Record in
+            let key = keys.key(
+                service: instance.service, id: instance.id, isInService: instance.status.isInService
+            )
+            return (key, InstanceRecord.bytes(of: instance))
+        }
+        try file.write(records)
+    }
+
+    /// The cached instances; nil if the file does not exist. Malformed lines are skipped.
+    public func read() -> [ServiceInstance]? {
+        file.read()?.compactMap { key, payload in
+            keys.place(of: key).flatMap { try? InstanceReader.read($0, value: payload) }
+        }
+    }
+}

@@ -1,0 +1,213 @@
+import EtcdWire
+import JSONCoding
+import KVClient
+
+/// A subscriber's status: the revision that it has applied, or why it failed to apply the latest
+/// one.
+public struct SubscriberStatus: Equatable, Sendable {
+    /// The subscriber that reports.
+    public var subscriber: Subscriber
+    /// The prefix or key that it reads.
+    public var range: String
+    /// The applied revision; 0 if there is none yet.
+    public var revision: Int64 = 0
+    /// Whether it has received staged values.
+    public var isInRollout = false
+    /// Why it failed to apply the latest configuration; empty after a success.
+    public var failureReason = ""
+
+    /// The key that stores the status.
+    var key: [UInt8] {
+        ReservedKeys.instances + Array("\(subscriber.name)/\(range)".utf8)
+    }
+
+    var stored: [UInt8] {
+        var members: [(String, JSON)] = [("revision", .integer(revision))]
+        if isInRollout { members.append(("inRollout", .bool(true))) }
+        if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
+        if !subscriber.labels.isEmpty {
+            let labels = subscriber.labels.sorted { $0.key < $1.key }
+            members.append(("labels", .object(labels.map { ($0.key, .string($0.value)) })))
+        }
+        return Array(JSON.object(members).text.utf8)
+    }
+
+    init(subscriber: Subscriber, range: String) {
+        (self.subscriber, self.range) = (subscriber, range)
+    }
+
+    /// Parses a status; nil if the pair is not one.
+    public init?(_ pair: Etcd.KeyValue) {
+        guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
+        let name = String(
+            decoding: pair.key.dropFirst(ReservedKeys.instances.count), as: UTF8.self)
+        guard let slash = name.firstIndex(of: "/") else { return nil }
+        self.init(
+            subscriber: Subscriber(name: String(name[..<slash])),
+            range: String(name[name.index(after: slash)...]))
+        var report = self
+        var reader = JSONReader([UInt8](pair.value), maxDepth: 8)
+        do throws(JSONReader.ParseError) {
+            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
+                switch String(decoding: name, as: UTF8.self) {
+                case "revision":
+                    report.revision =
+                        Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0
+                case "inRollout": report.isInRollout = try reader.readBool()
+                case "refusal":
+                    report.failureReason = String(decoding: try reader.readString(), as: UTF8.self)
+                case "labels":
+                    try reader.readObject { (reader, label) throws(JSONReader.ParseError) in
+                        report.subscriber.labels[String(decoding: label, as: UTF8.self)] = String(
+                            decoding: try reader.readString(), as: UTF8.self)
+                    }
+                default: try reader.skipValue()
+                }
+            }
+        } catch {
+            return nil
+        }
+        self = report
+    }
+}
+
+/// Publishes a subscriber's status under a lease, so that it expires soon after the process stops.
+public actor SubscriberStatusReporter {
+    /// The TTL of the lease.
+    private static let ttlSeconds: Int64 = 15
+
+    private let client: KVClient
+    private var report: SubscriberStatus
+    private var session: LeaseSession?
+    private var renewalTask: Task<Void, Never>?
+    /// A revision that was delivered to the subscriber, and the rollouts that contributed to it.
+    private struct Delivery {
+        var revision: Int64
+        var rollouts: Set<DeliveredRollout>
+    }
+    /// The deliveries, oldest first. The first is the one in use.
+    private var deliveries: [Delivery] = []
+    /// The rollouts that the subscriber has applied. A later failure is not attributed to them.
+    private var accepted: Set<DeliveredRollout> = []
+    /// Bounds the deliveries of a subscriber that never reports an applied revision.
+    private static let maximumDeliveries = 1_000
+    /// A lost failure report would let a bad rollout continue, so it is attempted this many times.
+    private static let failureReportAttempts = 10
+
+    /// Creates a reporter.
+    ///
+    /// - Parameter range: the key prefix, which identifies the configuration to operators.
+    public init(_ client: KVClient, of subscriber: Subscriber, range: String) {
+        self.client = client
+        report = SubscriberStatus(subscriber: subscriber, range: range)
+    }
+
+    deinit { renewalTask?.cancel() }
+
+    /// Records a delivery to the subscriber.
+    ///
+    /// - Parameter isNews: whether any value changed. If not, the subscriber has already applied
+    ///   these values.
+    func recordDelivery(_ revision: Int64, rollouts: Set<DeliveredRollout>, hasChanges: Bool) async
+    {
+        let isElsewhere = deliveries.last.map { $0.rollouts != rollouts } ?? false
+        if hasChanges || deliveries.isEmpty {
+            deliveries.append(Delivery(revision: revision, rollouts: rollouts))
+            if deliveries.count > Self.maximumDeliveries { deliveries.removeFirst() }
+        } else {
+            deliveries[deliveries.count - 1].rollouts = rollouts
+        }
+        // The subscriber may still be applying the previous delivery.
+        guard !hasChanges, isElsewhere, deliveries.count == 1,
+            report.revision >= deliveries[0].revision,
+            report.failureReason.isEmpty
+        else { return }
+        // Ignore a failure, because the next change reports the status again.
+        try? await reportApplied(revision: revision)
+    }
+
+    /// Returns the rollouts that were delivered with a revision, and discards earlier deliveries.
+    private func takeRollouts(at revision: Int64) -> Set<DeliveredRollout> {
+        deliveries.removeFirst(deliveries.lastIndex { $0.revision <= revision } ?? 0)
+        return deliveries.first?.rollouts ?? []
+    }
+
+    /// Reports that the subscriber has applied a revision.
+    public func reportApplied(revision: Int64) async throws(KVClientError) {
+        report.revision = revision
+        report.failureReason = ""
+        accepted = takeRollouts(at: revision)
+        report.isInRollout = !accepted.isEmpty
+        try await publish()
+    }
+
+    /// Reports that the subscriber cannot apply a revision and keeps its previous configuration.
+    /// The rollouts that were new in that revision stop, unless they continue on failure. Rollouts
+    /// that it had already applied are not blamed for later changes.
+    ///
+    /// - Parameter revision: the revision that failed; by default, the latest delivered.
+    public func reportFailure(
+        _ reason: String, at revision: Int64 = .max
+    ) async throws(KVClientError) {
+        report.failureReason = reason.isEmpty ? "no reason was given" : reason
+        let rollouts = takeRollouts(at: revision)
+        report.isInRollout = !rollouts.isEmpty
+        let isLater = deliveries.first.map { $0.revision > report.revision } ?? false
+        let suspects = rollouts.subtracting(accepted)
+        // A subscriber can also discover late that an applied configuration does not work.
+        for rollout in suspects.isEmpty && !isLater ? rollouts : suspects {
+            try await writeFailure(rollout)
+        }
+        try await publish()
+    }
+
+    private func writeFailure(_ rollout: DeliveredRollout) async throws(KVClientError) {
+        let refusal = RolloutFailure(rollout: rollout.revision, reason: report.failureReason)
+        let key = Rollout.failureKey(rollout.prefix, subscriber: report.subscriber.name)
+        var tries = 0
+        while true {
+            tries += 1
+            do throws(KVClientError) {
+                try await client.put(key, refusal.stored)
+                return
+            } catch {
+                guard error.isRetryable, tries < Self.failureReportAttempts, !Task.isCancelled
+                else {
+                    throw error
+                }
+                try? await Task.sleep(for: .seconds(1))
+            }
+        }
+    }
+
+    /// Removes the status immediately. Call this when the subscriber shuts down.
+    public func end() async {
+        renewalTask?.cancel()
+        try? await session?.end()
+        session = nil
+    }
+
+    private func publish() async throws(KVClientError) {
+        if let session {
+            switch await session.state {
+            case .active(let lease, _), .unsure(let lease, _):
+                do throws(KVClientError) {
+                    try await client.put(report.key, report.stored, lease: lease)
+                } catch {
+                    guard error.kind == .refused(.notFound) else { throw error }
+                }
+            case .idle, .lost, .reestablishing, .ended: break
+            }
+            // If the lease was lost, the session registers again with the latest status.
+            return
+        }
+        let session = LeaseSession(client, ttlSeconds: Self.ttlSeconds) {
+            [weak self] (client, lease) throws(KVClientError) in
+            guard let report = await self?.report else { return }
+            try await client.put(report.key, report.stored, lease: lease)
+        }
+        try await session.start()
+        self.session = session
+        renewalTask = Task { try? await session.run() }
+    }
+}

@@ -1,0 +1,187 @@
+import EtcdWire
+import KVClient
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// A subscriber's view of a range: the stable values, overlaid with the staged values of the
+/// rollouts that target it. Performs no I/O.
+struct SubscriberView {
+    private struct Running {
+        var rollout: Rollout
+        /// The mod revision of the rollout's key, which failure reports refer to.
+        var revision: Int64
+    }
+
+    private let subscriber: Subscriber
+    private let range: KeyRange
+    private var stable: [Data: Etcd.KeyValue] = [:]
+    private var rollouts: [[UInt8]: Running] = [:]
+    private var values: [Data: Etcd.KeyValue] = [:]
+    private var failures: [Data: RolloutFailure] = [:]
+    /// The keys that may have changed since the last call of `takeChanges`.
+    private var touched: Set<Data> = []
+    /// The view at the last call of `takeChanges`.
+    private var seen: [Data: Etcd.KeyValue] = [:]
+    private var newestValue: Int64 = 0
+    /// The stable values are at least as new as this revision.
+    private(set) var revision: Int64 = 0
+
+    init(_ subscriber: Subscriber, _ range: KeyRange) {
+        (self.subscriber, self.range) = (subscriber, range)
+    }
+
+    // MARK: - Updates
+
+    /// Replaces the stable values with those read at a revision.
+    mutating func replaceStable(with pairs: [Etcd.KeyValue], revision: Int64) {
+        touched.formUnion(stable.keys)
+        stable = Dictionary(
+            pairs.filter { !Self.isReport($0.key) }.map { ($0.key, $0) }
+        ) { _, newer in newer }
+        touched.formUnion(stable.keys)
+        self.revision = revision
+    }
+
+    /// Applies changes of stable values, and skips those that the last read already included.
+    mutating func applyStable(_ events: [Etcd.Event], revision: Int64) {
+        for event in events
+        where event.kv.modRevision > self.revision && !Self.isReport(event.kv.key) {
+            stable[event.kv.key] = event.type == .put ? event.kv : nil
+            touched.insert(event.kv.key)
+        }
+        self.revision = max(self.revision, revision)
+    }
+
+    /// Status reports are not configuration. Otherwise a subscriber of all keys would respond to
+    /// its own report with another one, endlessly.
+    private static func isReport(_ key: Data) -> Bool { key.starts(with: ReservedKeys.instances) }
+
+    mutating func replaceRollouts(with pairs: [Etcd.KeyValue]) {
+        touched.formUnion(values.keys)
+        (rollouts, values, failures) = ([:], [:], [:])
+        for pair in pairs { take(pair) }
+    }
+
+    /// Applies changes of rollout keys. Returns true if a rollout ended: only a later read of the
+    /// stable values shows whether it was promoted.
+    mutating func applyRollouts(_ events: [Etcd.Event]) -> Bool {
+        var hasEnded = false
+        for event in events {
+            guard event.type != .put else {
+                take(event.kv)
+                continue
+            }
+            switch Rollout.Place(event.kv.key) {
+            case .record(let prefix):
+                touchValues()
+                if rollouts.removeValue(forKey: prefix) != nil { hasEnded = true }
+            case .value(let key):
+                values[Data(key)] = nil
+                touched.insert(Data(key))
+            case .refusal:
+                touchValues()
+                failures[event.kv.key] = nil
+            case nil: break
+            }
+        }
+        return hasEnded
+    }
+
+    private mutating func take(_ pair: Etcd.KeyValue) {
+        switch Rollout.Place(pair.key) {
+        case .record(let prefix):
+            touchValues()
+            rollouts[prefix] = Rollout(prefix: prefix, stored: [UInt8](pair.value))
+                .map { Running(rollout: $0, revision: pair.modRevision) }
+        case .value(let key):
+            var value = pair
+            value.key = Data(key)
+            values[value.key] = value
+            touched.insert(value.key)
+        case .refusal:
+            touchValues()
+            failures[pair.key] = RolloutFailure(stored: [UInt8](pair.value))
+        case nil: break
+        }
+    }
+
+    private mutating func touchValues() { touched.formUnion(values.keys) }
+
+    // MARK: - The effective view
+
+    private func isRunning(_ running: Running) -> Bool {
+        !running.rollout.isDraft
+            && running.rollout.target.includes(subscriber, salt: running.rollout.salt)
+            && !(running.rollout.stopsOnFailure
+                && failures.values.contains { $0.rollout == running.revision })
+    }
+
+    private func pair(_ key: Data) -> Etcd.KeyValue? {
+        guard let value = values[key], range.contains([UInt8](key)),
+            let running = rollouts.values.first(where: { key.starts(with: $0.rollout.prefix) }),
+            isRunning(running)
+        else { return stable[key] }
+        return value
+    }
+
+    /// Whether there is any rollout.
+    var hasRollouts: Bool { !rollouts.isEmpty }
+
+    /// The rollouts that contribute values to the view.
+    var visibleRollouts: Set<DeliveredRollout> {
+        Set(
+            rollouts.values.filter { running in
+                isRunning(running)
+                    && values.keys.contains {
+                        $0.starts(with: running.rollout.prefix) && range.contains([UInt8]($0))
+                    }
+            }.map { DeliveredRollout(prefix: $0.rollout.prefix, revision: $0.revision) })
+    }
+
+    /// The revision of the newest visible value, or of the stable values if that is higher.
+    var newestRevision: Int64 { max(revision, newestValue) }
+
+    /// Returns the changes since the last call, sorted by key. A value that only moved from staged
+    /// to stable is unchanged, so targeted subscribers do not notice a promotion.
+    mutating func takeChanges() -> [Etcd.Event] {
+        var events: [Etcd.Event] = []
+        for key in touched.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            let (old, new) = (seen[key], pair(key))
+            seen[key] = new
+            newestValue = max(newestValue, new?.modRevision ?? 0)
+            guard old?.value != new?.value else { continue }
+            var event = Etcd.Event()
+            if let new {
+                event.kv = new
+            } else {
+                event.type = .delete
+                (event.kv.key, event.kv.modRevision) = (key, revision)
+            }
+            events.append(event)
+        }
+        touched = []
+        return events
+    }
+
+    /// All visible pairs, sorted by key.
+    mutating func all() -> [Etcd.KeyValue] {
+        _ = takeChanges()
+        return seen.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    }
+}
+
+extension KeyRange {
+    func contains(_ key: [UInt8]) -> Bool {
+        switch self {
+        case .key(let only): key == only
+        case .prefix(let prefix): key.starts(with: prefix)
+        case .from(let first): !key.lexicographicallyPrecedes(first)
+        case .range(let first, let end):
+            !key.lexicographicallyPrecedes(first) && key.lexicographicallyPrecedes(end)
+        }
+    }
+}

@@ -1,0 +1,44 @@
+import HTTP2
+import NIOCore
+import RaftCore
+import Replica
+
+/// Decides when streams that require a leader (`hasleader` metadata) fail.
+///
+/// An ordinary election must not fail them, because a client that reopens its stream immediately
+/// would fail again and give up permanently. New streams are therefore rejected after one election
+/// timeout without a leader, and open streams end after three.
+final class RequireLeaderPolicy {
+    private static let electionTimeoutsBeforeFailure: Int64 = 3
+
+    private let loop: any EventLoop
+    private let electionTimeout: TimeAmount
+    private let endStreams: () -> Void
+    /// The time at which the leader was lost; nil while there is a leader.
+    private var lostAt: NIODeadline?
+
+    /// - Parameter endStreams: Fails the open streams that require a leader.
+    init(loop: any EventLoop, electionTimeout: TimeAmount, endStreams: @escaping () -> Void) {
+        self.loop = loop
+        self.electionTimeout = electionTimeout
+        self.endStreams = endStreams
+        leaderChanged(to: nil)
+    }
+
+    /// Whether a new stream that requires a leader is rejected.
+    var rejectsNewStreams: Bool { lostAt.map { loop.now - $0 >= electionTimeout } ?? false }
+
+    func leaderChanged(to leader: MemberID?) {
+        guard leader == nil else {
+            lostAt = nil
+            return
+        }
+        guard lostAt == nil else { return }
+        let now = loop.now
+        lostAt = now
+        let guarded = NIOLoopBound(self, eventLoop: loop)
+        loop.scheduleTask(in: electionTimeout * Self.electionTimeoutsBeforeFailure) {
+            if guarded.value.lostAt == now { guarded.value.endStreams() }
+        }
+    }
+}

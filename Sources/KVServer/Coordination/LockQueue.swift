@@ -1,0 +1,76 @@
+import EtcdWire
+
+/// The queue of a lock or election. Its keys have the form `NAME/LEASE`, with the lease in
+/// hexadecimal, and the oldest key is at the front. Clients that implement locks themselves, like
+/// etcd's Go client, share the same queue.
+struct LockQueue {
+    let name: ArraySlice<UInt8>
+
+    func key(of lease: Int64) -> [UInt8] {
+        name + [Self.separator]
+            + Array(String(UInt64(bitPattern: lease), radix: 16).utf8)
+    }
+
+    private static let separator = UInt8(ascii: "/")
+
+    private var start: ArraySlice<UInt8> { name + [Self.separator] }
+    private var end: ArraySlice<UInt8> { name + [Self.separator + 1] }
+
+    /// Comparisons that always hold, but are denied if the caller cannot see the whole queue. A
+    /// range omits staged values that the caller may not read, so two callers could both be at the
+    /// front.
+    var visibilityChecks: [Compare] {
+        guard start.starts(with: ReservedKeys.start) else { return [] }
+        var check: Compare = Compare()
+        (check.key, check.rangeEnd) = (start, end)
+        (check.target, check.result, check.operand) = (.version, .greater, .version(-1))
+        return [check]
+    }
+
+    /// A range request for the key at the front.
+    var front: RangeRequest { edge(.ascend) }
+
+    /// Returns a range request for the last key created before `revision`.
+    func predecessor(ofKeyCreatedAt revision: Int64) -> RangeRequest {
+        var request = edge(.descend)
+        request.maxCreateRevision = revision - 1
+        request.keysOnly = true
+        return request
+    }
+
+    private func edge(_ order: SortOrder) -> RangeRequest {
+        var request = RangeRequest()
+        request.key = start
+        request.rangeEnd = end
+        request.sortOrder = order
+        request.sortTarget = .create
+        request.limit = 1
+        return request
+    }
+
+    /// A watch for new waiters and for changes of their values.
+    var arrivals: WatchCreateRequest {
+        var request = WatchCreateRequest()
+        request.key = start
+        request.rangeEnd = end
+        request.filters = .noDelete
+        return request
+    }
+}
+
+extension WatchCreateRequest {
+    /// Creates a watch on a single key.
+    init(key: ArraySlice<UInt8>, filters: WatchFilters = []) {
+        self.init()
+        self.key = key
+        self.filters = filters
+    }
+}
+
+extension RangeRequest {
+    /// Creates a request for a single key.
+    init(key: ArraySlice<UInt8>) {
+        self.init()
+        self.key = key
+    }
+}

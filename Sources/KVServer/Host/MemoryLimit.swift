@@ -1,0 +1,108 @@
+import Glibc
+import Logging
+import Replica
+
+/// The tightest limit on this process's memory: its cgroup's, an rlimit, or the machine's RAM.
+struct MemoryLimit: Equatable, Sendable {
+    /// The memory reserved for the program, thread stacks, the log's tail and peer buffers.
+    private static let reservedBytes: UInt64 = 128 << 20
+    /// The memory needed per byte of the space quota: about 1.4 for small keys, twice that during a
+    /// snapshot, and 0.1 for the change history.
+    private static let bytesPerDataByte: UInt64 = 3
+    /// Memory that is mapped but not resident: 8 MiB for each thread's stack, and address space
+    /// that the allocator retains.
+    private static let unusedMappingBytes: UInt64 = 128 << 20
+
+    let bytes: UInt64
+    let source: String
+    /// An rlimit applies to mapped memory, a cgroup's limit only to resident memory.
+    var limitsMappings: Bool = false
+
+    /// The limit at the time the process started.
+    static let current: MemoryLimit = {
+        let pages = UInt64(clamping: sysconf(Int32(_SC_PHYS_PAGES)))
+        let ram = MemoryLimit(
+            bytes: pages > 0 ? pages * UInt64(getpagesize()) : .max, source: "RAM")
+        return (cgroupLimits(reading: KernelFile.read) + resourceLimits)
+            .reduce(ram) { $1.residentBytes < $0.residentBytes ? $1 : $0 }
+    }()
+
+    private var residentBytes: UInt64 {
+        bytes - (limitsMappings ? min(Self.unusedMappingBytes, bytes / 2) : 0)
+    }
+
+    /// The default of `--client-memory-bytes`.
+    var defaultClientBytes: Int {
+        Int(min(256 << 20, max(UInt64(Self.minClientBytes), residentBytes / 8)))
+    }
+
+    /// The smallest client memory budget, which holds a few requests and responses of the default
+    /// maximum size.
+    static let minClientBytes: Int = 16 << 20
+
+    /// Returns the largest space quota that fits in addition to the client memory budget.
+    func dataBytes(beside clientBytes: Int) -> UInt64 {
+        let rest: UInt64 = residentBytes - min(Self.reservedBytes, residentBytes / 2)
+        // A budget that does not fit must not make every write compact the history.
+        return (rest - min(UInt64(clientBytes), rest * 7 / 8)) / Self.bytesPerDataByte
+    }
+
+    /// Returns the settings adjusted so that the history is compacted before this limit is reached.
+    func applied(to settings: ReplicaSettings, clientBytes: Int, logger: Logger) -> ReplicaSettings
+    {
+        let dataBytes: UInt64 = dataBytes(beside: clientBytes)
+        var settings = settings
+        settings.history.memoryBudgetBytes = dataBytes
+        // Raise this count so that the memory budget throttles clients long before it is reached.
+        settings.maxPendingRequests = max(
+            settings.maxPendingRequests, 2 * (clientBytes / ClientAccount.cost(ofRequestBytes: 0)))
+        // A restart reads the log since the last snapshot into memory.
+        settings.snapshotLogBytes = min(settings.snapshotLogBytes, Int(clamping: dataBytes / 2))
+        if settings.store.quotaBytes > dataBytes {
+            logger.warning(
+                """
+                the memory limit is too low for the space quota: history is compacted early, but \
+                live keys can exhaust memory; raise the limit, lower --client-memory-bytes, or \
+                set --quota-backend-bytes=\(dataBytes)
+                """,
+                metadata: [
+                    "limit": "\(bytes)", "source": "\(source)",
+                    "quota": "\(settings.store.quotaBytes)", "clientMemory": "\(clientBytes)",
+                ])
+        }
+        return settings
+    }
+
+    private static var resourceLimits: [MemoryLimit] {
+        [(RLIMIT_DATA, "RLIMIT_DATA"), (RLIMIT_AS, "RLIMIT_AS")].compactMap { resource, name in
+            var limits = rlimit()
+            guard getrlimit(__rlimit_resource_t(resource.rawValue), &limits) == 0 else {
+                return nil
+            }
+            return MemoryLimit(bytes: UInt64(limits.rlim_cur), source: name, limitsMappings: true)
+        }
+    }
+
+    /// Returns the limits of the process's cgroup and its ancestors, in cgroup v1 and v2. The root
+    /// is included, because a container without a cgroup namespace has its own cgroup mounted
+    /// there.
+    static func cgroupLimits(reading read: (String) -> String) -> [MemoryLimit] {
+        read("/proc/self/cgroup").split(separator: "\n").flatMap { line -> [MemoryLimit] in
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3,
+                fields[1].isEmpty || fields[1].split(separator: ",").contains("memory")
+            else { return [] }
+            let (root, file) =
+                fields[1].isEmpty
+                ? ("/sys/fs/cgroup", "memory.max")
+                : ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            let groups = fields[2].split(separator: "/").map(String.init)
+            return (0...groups.count).compactMap { depth in
+                let path = ([root] + groups.prefix(depth) + [file]).joined(separator: "/")
+                return UInt64(read(path).prefix { $0.isNumber }).map {
+                    MemoryLimit(bytes: $0, source: path)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+import DurableLog
+import RaftCore
+import Replica
+
+/// Simulates power failures on copies of a disk, without affecting the run. One run thus tests many
+/// crashes.
+struct PowerProbe {
+    private var random: RandomStream
+    /// The number of disk calls per thousand that are followed by a probe.
+    private let permille: UInt64
+
+    init(permille: UInt64, random: RandomStream) {
+        self.permille = permille
+        self.random = random
+    }
+
+    /// Whether to probe after a disk call. Probes are more frequent when file names or the log's
+    /// structure change.
+    mutating func isDue(after step: DiskStep, _ batch: LogInspection.Batch?) -> Bool {
+        let weight: UInt64 =
+            switch step {
+            case .remove: 40
+            case .rename, .create: 8
+            case .write(_, _, let bytes):
+                batch?.changesShape ?? false || bytes.count > 2 * SimulatedDisk.sectorBytes ? 8 : 1
+            case .sync, .syncDirectory: 1
+            case .read: 0
+            }
+        return random.chance(weight * permille)
+    }
+
+    /// Whether to probe after a member has recovered its directory.
+    mutating func isDueAfterStart() -> Bool { random.chance(20 * permille) }
+
+    /// Returns a copy of a disk in a state that a power failure could leave now.
+    mutating func afterLoss(_ disk: SimulatedDisk) -> SimulatedDisk {
+        var copy = disk
+        copy.failuresPerMillion = 0
+        copy.failsAtCall = .max
+        copy.isFull = false
+        copy.capacity = .max
+        copy.tear = SimulatedDisk.Tear()
+        copy.crash(drawingFrom: random.forked(random.next()))
+        return copy
+    }
+}
+
+extension LogInspection.Batch {
+    /// Whether the batch truncates, compacts or resets the log.
+    fileprivate var changesShape: Bool {
+        records.contains { record in
+            switch record {
+            case .truncation, .compaction, .reset: true
+            case .vote, .entry: false
+            }
+        }
+    }
+}
+
+extension SimulationRun {
+    /// Checks that the member could recover from a power failure now, with everything that it has
+    /// acknowledged.
+    func probePower(of member: Member) {
+        guard !member.isDamaged, !member.disk.hasLostPower else { return }
+        var disk = powerProbe.afterLoss(member.disk)
+        guarded { () throws(Violation) in
+            let recovered: RecoveredReplica
+            do throws(LogError) {
+                recovered = try RecoveredReplica.open(
+                    &disk, identity: member.identity, limits: scenario.settings.store,
+                    pieces: scenario.settings.snapshotChunkSizes)
+            } catch {
+                throw Violation(
+                    "PowerProbe", "\(member.id) could not start after a power failure now: \(error)"
+                )
+            }
+            var account = member.durableState
+            try checkRecovered(recovered, of: member, account: &account, afterPowerLoss: true)
+        }
+    }
+}

@@ -1,0 +1,186 @@
+import DurableLog
+import RaftCore
+import Replica
+
+/// Runs disk operations. Lanes run in parallel, and the operations of one lane run in order.
+extension SimulationRun {
+    func enqueue(_ operation: DiskOperation, of member: Member) {
+        let lane = Member.lane(operation.lane)
+        member.lanes[lane].append(operation)
+        if member.lanes[lane].count == 1 { begin(lane, of: member) }
+    }
+
+    private func begin(_ lane: Int, of member: Member) {
+        var delay = random.draw(scenario.disk.delayMicroseconds)
+        if phase == .faults, random.chance(scenario.disk.stallPermille) { delay *= 100 }
+        if phase == .faults, lane == 0, scenario.disk.slowMember == member.position {
+            delay = min(delay * scenario.disk.slowFactor, Self.slowestMicroseconds)
+        }
+        if phase == .faults, takesAFileAway(member.lanes[lane][0]) {
+            delay = min(delay * scenario.disk.removalFactor, Self.slowestMicroseconds)
+        }
+        if lane == 0, member.diskStallsUntil > now + delay {
+            delay = member.diskStallsUntil - now
+        }
+        schedule(.disk(member: member.position, boot: member.boot, lane: lane), in: delay)
+    }
+
+    /// Whether an operation removes or renames a file that may still be needed.
+    private func takesAFileAway(_ operation: DiskOperation) -> Bool {
+        switch operation.steps.first {
+        case .remove, .rename: true
+        case .create, .write, .sync, .read, .syncDirectory, nil: false
+        }
+    }
+
+    /// The maximum latency of an operation on a slow disk.
+    private static let slowestMicroseconds: Microseconds = 600_000
+
+    func diskFinished(_ member: Member, boot: UInt64, lane: Int, _ event: Event) {
+        guard member.boot == boot, member.isRunning else { return }
+        if deferIfPaused(event, member) { return }
+        let operation = member.lanes[lane].removeFirst()
+        let completion = perform(operation, steps: operation.steps.count, on: member)
+        if member.disk.hasLostPower {
+            losePower(member)
+            return
+        }
+        if !member.lanes[lane].isEmpty { begin(lane, of: member) }
+        if case .failure(let error) = completion.result {
+            log("n\(member.id)'s disk: \(error)")
+        }
+        deliver(.diskCompleted(completion), to: member)
+    }
+
+    /// Performs the first `steps` calls of an operation and updates the model of the durable log.
+    func perform(_ operation: DiskOperation, steps: Int, on member: Member) -> DiskCompletion {
+        var buffers: [[UInt8]] = []
+        for step in operation.steps.prefix(steps) {
+            let single = DiskOperation(id: operation.id, lane: operation.lane, steps: [step])
+            var batch: LogInspection.Batch?
+            if case .write(let file, _, let bytes) = step {
+                batch = LogInspection.batch(
+                    in: bytes, writtenTo: file, directory: member.identity.directoryID)
+            }
+            if case .sync(member.badSegment) = step, phase == .faults {
+                member.disk.failsAtCall = member.disk.callCount + 1
+            }
+            let completion = single.perform(on: &member.disk)
+            if let batch { noteWritten(batch, of: member) }
+            if batch != nil, case .write(let file, let offset, let bytes) = step {
+                if file != member.lastBatch.file {
+                    injectSyncFault(onSegment: file, of: member)
+                }
+                let previous = file == member.lastBatch.file ? member.lastBatch.offset : offset
+                member.lastBatch = (file, offset, bytes, min(previous, offset))
+            }
+            switch completion.result {
+            case .failure: return completion
+            case .success(let read): buffers += read
+            }
+            if case .sync = step, operation.lane == .log {
+                member.durableState.syncedAll()
+            }
+            if powerProbe.isDue(after: step, batch) { probePower(of: member) }
+        }
+        return DiskCompletion(operation: operation.id, result: .success(buffers))
+    }
+
+    /// Records a batch even if its write failed, because its records may still have reached the
+    /// disk.
+    private func noteWritten(_ batch: LogInspection.Batch, of member: Member) {
+        guard !member.hasStaleDirectory else { return }
+        guarded { () throws(Violation) in
+            try member.durableState.wrote(batch, by: member.id, history: committedHistory)
+        }
+        for case .entry(let entry) in batch.records { noteWritten(entry) }
+    }
+
+    // MARK: - Snapshots
+
+    func snapshotFinished(_ member: Member, boot: UInt64, _ event: Event) {
+        guard member.boot == boot, let job = member.snapshotJob else { return }
+        if deferIfPaused(event, member) { return }
+        if injectTargetedFaults(at: .renamesSnapshot, on: member) {
+            schedule(event, in: 1)
+            return
+        }
+        member.snapshotJob = nil
+        let outcome = job.run(on: &member.disk)
+        if member.disk.hasLostPower {
+            losePower(member)
+            return
+        }
+        switch outcome {
+        case .written: log("n\(member.id) wrote a snapshot at \(job.base.index)")
+        case .failed(_, let error): log("n\(member.id) failed to write a snapshot: \(error)")
+        }
+        deliver(.snapshotWritten(outcome), to: member)
+    }
+
+    /// Copies a snapshot to a peer as production does: into a temporary file, which is synced and
+    /// renamed.
+    func transfer(
+        _ file: String, term: Term, from: Member, boot: UInt64, to: Member, _ event: Event
+    ) {
+        guard from.boot == boot, from.isRunning else { return }
+        if deferIfPaused(event, from) || deferIfPaused(event, to) { return }
+        var succeeded = false
+        // Do not spread corrupt state, or it would soon be the majority's and be considered
+        // correct.
+        if to.isRunning, !from.isCorrupt, network.canConnect(from.position, to.position),
+            let snapshot = from.readSnapshot(file, term: term)
+        {
+            succeeded = receive(snapshot, at: to)
+        }
+        deliver(.snapshotSent(to: to.id, succeeded: succeeded), to: from)
+    }
+
+    /// Delivers the last snapshot again, as if its sender had missed the acknowledgement.
+    func receiveAgain(_ member: Member) {
+        guard let snapshot = member.received,
+            let sender = members[snapshot.sender].process, sender.replica.isLeader,
+            sender.replica.term == snapshot.term,
+            network.canConnect(snapshot.sender, member.position)
+        else { return }
+        _ = receive(snapshot, at: member)
+    }
+
+    /// Stores a snapshot and notifies the member. Returns whether the snapshot was stored.
+    private func receive(_ snapshot: Member.ReceivedSnapshot, at member: Member) -> Bool {
+        // A snapshot has its own connection, whose hello arrives first.
+        deliverRecord(of: member, by: snapshot.sender)
+        guard member.isRunning else { return false }
+        let loaded = store(snapshot, on: member)
+        if member.disk.hasLostPower {
+            losePower(member)
+        } else if let loaded {
+            member.received = snapshot
+            member.process?.lastSnapshotReceived = now
+            let sender = members[snapshot.sender].id
+            log("n\(member.id) received snapshot \(loaded.base.index) from n\(sender)")
+            deliver(.snapshotReceived(loaded, from: sender, term: snapshot.term), to: member)
+        }
+        return loaded != nil
+    }
+
+    private func store(
+        _ snapshot: Member.ReceivedSnapshot, on member: Member
+    ) -> LoadedSnapshot? {
+        do {
+            let aside = SnapshotName.incoming
+            try member.disk.remove(aside)
+            try member.disk.write(aside, offset: 0, bytes: snapshot.bytes)
+            try member.disk.sync(aside)
+            try member.disk.rename(aside, to: snapshot.file)
+            try member.disk.syncDirectory()
+            return try LoadedSnapshot.load(
+                snapshot.file, from: &member.disk, clusterID: member.identity.clusterID,
+                limits: scenario.settings.store, pieces: scenario.settings.snapshotChunkSizes)
+        } catch {
+            log("n\(member.id) failed to store \(snapshot.file): \(error)")
+            try? member.disk.remove(SnapshotName.incoming)
+            return nil
+        }
+    }
+}

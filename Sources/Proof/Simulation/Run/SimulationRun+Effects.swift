@@ -1,0 +1,285 @@
+import ByteCoding
+import DurableLog
+import KVCore
+import RaftCore
+import Replica
+
+/// Executes the effects of replicas.
+extension SimulationRun {
+    func execute(_ effect: ReplicaEffect, of member: Member) {
+        switch effect {
+        case .respond(let responses):
+            for response in responses {
+                noteInTrace(response.message)
+                checkMemoryBudget(serving: response.request, response.message, at: member)
+                handleResponse(response.request, .success(response.message), by: member)
+            }
+        case .readRange(let request, let range, let view):
+            checkMemoryBudget(serving: request, nil, at: member)
+            beginRange(request, range, view, of: member)
+        case .fail(let request, let failure):
+            noteInTrace(request)
+            handleResponse(request, .failure(failure), by: member)
+        case .sendPeer(let peer, let frame): send(frame, from: member, to: Int(peer) - 1)
+        case .peerFault(let peer, let fault):
+            guarded { () throws(Violation) in
+                throw Violation(
+                    "NoFalseAlarms",
+                    "\(member.id) reports a false protocol violation by \(peer): \(fault.reason)"
+                )
+            }
+        case .disk(let operation): enqueue(operation, of: member)
+        case .watchResponse(let stream, let message):
+            noteInTrace(message.bytes)
+            watchReceived(stream, message.bytes, from: member)
+        case .watchFailed(let stream, .corrupt) where members.contains(where: \.wasCorrupt):
+            streamEnded(stream)
+        case .watchFailed(let stream, .tooManyRequests)
+        where expectedRejections.contains(.tooManyRequests):
+            streamEnded(stream)
+        case .watchFailed(let stream, let error):
+            guarded { () throws(Violation) in
+                throw Violation("NoFalseAlarms", "watch stream \(stream) failed: \(error)")
+            }
+        case .corruptionAlarmChanged(let reason): corruptionAlarmChanged(reason, of: member)
+        case .writeSnapshot(let job):
+            log("n\(member.id) starts a snapshot at \(job.base.index)")
+            member.snapshotJob = job
+            schedule(
+                .snapshot(member: member.position, boot: member.boot),
+                in: random.draw(scenario.disk.snapshotMicroseconds))
+        case .runStoreJob(let job):
+            // Occasionally the job outlasts an election.
+            let longest: UInt64 = rangeRandom.chance(10) ? 1_500_000 : 3_000
+            // The membership changes while apply lags.
+            if longest > 3_000, scenario.machine.membershipEveryMicroseconds > 0,
+                member === leadingMember
+            {
+                schedule(.membershipChange, in: rangeRandom.draw(0...100_000))
+            }
+            schedule(
+                .storeJob(member: member.position, boot: member.boot, job),
+                in: rangeRandom.draw(10...(phase == .faults ? longest : 3_000)))
+        case .sendSnapshot(let peer, let file, let term):
+            injectTargetedFaults(at: .sendsSnapshot, on: member)
+            let profile =
+                phase == .faults ? scenario.network : Scenario.NetworkFaultProfile()
+            schedule(
+                .transfer(
+                    from: member.position, boot: member.boot, to: Int(peer) - 1, file: file,
+                    term: term), in: random.draw(profile.snapshotMicroseconds))
+        case .peerTooOld(let peer):
+            log("n\(member.id) reports that n\(peer) needs an upgrade")
+            if phase == .faults { upgrade(members[Int(peer) - 1]) }
+        case .leaderChanged(let leader, let term):
+            if leader == member.id { newestLeadership = now }
+            preferredTransfers.observeLeader(leader, at: member.id, now: now)
+            if heldFrames[member.position] != nil, faults.random.chance(500) {
+                releaseFrames(to: member.position)
+            }
+            let name =
+                leader == member.id ? "leads" : leader.map { "follows n\($0)" } ?? "has no leader"
+            log("n\(member.id) \(name) in term \(term)")
+        case .transferringToPreferred(let target): checkTransfer(from: member, to: target)
+        case .membersChanged, .audit: break
+        case .revalidate(let request): schedule(.resubmit(request, member: member.position), in: 0)
+        case .validate(let request):
+            guard let validated = member.validator.validate(request) else {
+                return handleResponse(
+                    request.id, .failure(RequestFailure(SimulatedValidator.rejection)), by: member)
+            }
+            schedule(.resubmit(validated, member: member.position), in: rangeRandom.draw(0...3_000))
+        case .diskStalled(let isStalled):
+            log("n\(member.id)'s disk \(isStalled ? "is stalled" : "works again")")
+        case .compacting(let compaction):
+            log("n\(member.id) compacts to \(compaction.revision), for \(compaction.reason)")
+        case .diskSpaceChanged(let shortage):
+            preferredTransfers.observeDisk(of: member.id, isFull: shortage != nil, now: now)
+            log(
+                "n\(member.id) \(shortage == nil ? "has disk space again" : "is out of disk space")"
+            )
+        case .stop(let failure): stopped(member, failure)
+        }
+    }
+
+    private func stopped(_ member: Member, _ failure: ReplicaFailure) {
+        log("n\(member.id) stops: \(failure)")
+        switch failure {
+        case .log(.disk(let error)):
+            guarded { () throws(Violation) in
+                guard error.kind != .noSpace || member.disk.isFull else {
+                    throw Violation("FullDisk", "a full disk stopped \(member.id): \(error)")
+                }
+            }
+            // This was an injected fault. Only the process ends; it is restarted after disk space
+            // has been freed.
+            crash(member, losesPower: false)
+            member.disk.isFull = false
+            let delay = random.draw(UInt64(50_000)...3_000_000)
+            schedule(.start(member: member.position), in: delay)
+        case .log(let error):
+            crash(member, losesPower: false)
+            member.condition = .halted("\(error)")
+            guard !member.isDamaged else { return }
+            guarded { () throws(Violation) in
+                throw Violation(
+                    "NoFalseAlarms", "\(member.id) reported false corruption in its log: \(error)")
+            }
+        case .unreadableEntry where member.clusterVersion < ClusterVersionRecord.newestVersion:
+            // The member was downgraded unnoticed, and the cluster version has risen since.
+            upgrade(member)
+        case .staleDirectory where member.hasStaleDirectory:
+            crash(member, losesPower: false)
+            member.condition = .halted("\(failure)")
+        case .diverged, .staleDirectory, .unreadableEntry:
+            guarded { () throws(Violation) in
+                throw Violation("NoFalseAlarms", "\(member.id) stopped: \(failure)")
+            }
+        }
+    }
+
+    // MARK: - Links
+
+    private func send(_ frame: [UInt8], from member: Member, to receiver: Int) {
+        guard let connection = network.connection(member.position, receiver),
+            member.introductions[receiver] == connection
+        else { return }
+        checkOutdated(member, sending: frame, to: receiver)
+        noteInTrace(frame)
+        // Raft frames have lower tags than the replica's own frames.
+        let isConsensus = frame[0] < 32
+        if Self.bindingTags.contains(frame[0]) { observe(frame, from: member, to: receiver) }
+        if frame[0] == Self.timeoutNowTag, let delay = delayOfTimeoutNow(from: member, to: receiver)
+        {
+            queue.schedule(
+                .frame(
+                    from: member.position, to: receiver, connection: connection, bytes: frame),
+                at: now + delay)
+            return
+        }
+        if isHeldBack(frame, from: member, to: receiver, connection: connection) { return }
+        let arrivals = network.arrivals(
+            from: member.position, to: receiver, kind: frame[0], isConsensus: isConsensus,
+            now: now)
+        for arrival in arrivals {
+            queue.schedule(
+                .frame(
+                    from: member.position, to: receiver, connection: connection, bytes: frame),
+                at: arrival)
+        }
+    }
+
+    /// The tags of responses to appends, vote requests, heartbeats and read index requests.
+    private static let responseTags: [UInt8] = [4, 6, 8, 11]
+
+    /// Randomly holds a response back until its receiver sees a leader change or a long timeout
+    /// passes. Returns whether it did.
+    private func isHeldBack(
+        _ frame: [UInt8], from member: Member, to receiver: Int, connection: UInt64
+    ) -> Bool {
+        guard scenario.network.heldPermille > 0, phase == .faults,
+            Self.responseTags.contains(frame[0]),
+            faults.random.chance(scenario.network.heldPermille)
+        else { return false }
+        if heldFrames[receiver] == nil {
+            let timeout = scenario.settings.raft.electionTimeoutMicroseconds
+            schedule(.release(to: receiver), in: faults.random.draw(timeout...12 * timeout))
+        }
+        heldFrames[receiver, default: []].append(
+            .frame(from: member.position, to: receiver, connection: connection, bytes: frame))
+        return true
+    }
+
+    func releaseFrames(to receiver: Int) {
+        for frame in heldFrames.removeValue(forKey: receiver) ?? [] {
+            schedule(frame, in: network.delay())
+        }
+    }
+
+    /// The tags of frames that commit their sender: vote requests, votes, responses to a leader and
+    /// `timeoutNow`. The checks decode only these.
+    private static let bindingTags: [UInt8] = [3, 4, 6, 8, 9]
+
+    /// The tags of responses to appends and heartbeats. The term follows the tag.
+    private static let contactTags: [UInt8] = [6, 8]
+
+    private static let timeoutNowTag: UInt8 = 9
+
+    private func observe(_ frame: [UInt8], from member: Member, to receiver: Int) {
+        guard
+            let decoded = try? PeerCodec.decode(
+                frame, from: member.id, to: MemberID(receiver + 1)),
+            case .raft(let message, _) = decoded
+        else {
+            guarded { () throws(Violation) in
+                throw Violation("NoFalseAlarms", "\(member.id) sent an undecodable frame")
+            }
+            return
+        }
+        observe(message)
+    }
+
+    func arrived(_ bytes: [UInt8], from: Int, to: Int, connection: UInt64, _ event: Event) {
+        let member = members[to]
+        guard member.isRunning else { return }
+        if deferIfPaused(event, member) { return }
+        if network.connection(from, to) != connection {
+            // On an unordered network, Raft frames from an old connection may still arrive.
+            guard bytes[0] < 32, !network.profile.keepsOrder, phase == .faults else { return }
+        }
+        log("n\(from + 1) → n\(to + 1): \(describe(bytes, from: from, to: to))")
+        if Self.contactTags.contains(bytes[0]) {
+            leaderStepDown.recordResponse(
+                member.id, by: MemberID(from + 1), term: bytes.integer(at: 1), now: now)
+        }
+        introduce(from, to: member)
+        deliver(.peerFrame(MemberID(from + 1), bytes), to: member)
+    }
+
+    /// Connects two members if both are running and can reach each other.
+    func connect(_ a: Int, _ b: Int) {
+        guard members[a].isRunning, members[b].isRunning, network.canConnect(a, b),
+            network.connection(a, b) == nil
+        else { return }
+        network.connect(a, b)
+        for (member, peer) in [(members[a], b), (members[b], a)] {
+            schedule(
+                .link(member: member.position, boot: member.boot, .connected(to: peer)),
+                in: network.delay())
+        }
+    }
+
+    /// Resets a connection. Both sides notice and reconnect after a delay.
+    func reset(_ a: Int, _ b: Int) {
+        withdrawCopies()
+        guard network.disconnect(a, b) else { return }
+        for (member, peer) in [(members[a], b), (members[b], a)] where member.isRunning {
+            schedule(
+                .link(member: member.position, boot: member.boot, .disconnected(from: peer)),
+                in: network.delay())
+        }
+        schedule(.reconnect(a, b), in: random.draw(UInt64(60_000)...500_000))
+    }
+
+    func linkChanged(_ news: LinkEvent, _ position: Int, boot: UInt64, _ event: Event) {
+        let member = members[position]
+        guard member.isRunning, member.boot == boot else { return }
+        if deferIfPaused(event, member) { return }
+        switch news {
+        case .connected(let peer):
+            guard network.connection(position, peer) != nil else { return }
+            introduce(peer, to: member)
+            deliver(
+                .peerProfile(MemberID(peer + 1), settings(of: members[peer]).profile), to: member)
+            deliver(.peerConnected(MemberID(peer + 1)), to: member)
+        case .disconnected(let peer):
+            guard network.connection(position, peer) == nil else { return }
+            deliver(.peerDisconnected(MemberID(peer + 1)), to: member)
+        case .processGone(let peer):
+            guard network.connection(position, peer) == nil, !members[peer].isRunning else {
+                return
+            }
+            deliver(.peerProcessGone(MemberID(peer + 1)), to: member)
+        }
+    }
+}

@@ -1,0 +1,85 @@
+import EtcdWire
+import RaftCore
+import Replica
+
+/// Greedy clients, memory pressure and hung disks, and the guarantees that hold under them.
+extension SimulationRun {
+    /// Every other session shares one connection, which is the greedy client.
+    static func client(ofSession session: Int) -> ClientID {
+        session % 2 == 0 ? 1 : ClientID(session + 1)
+    }
+
+    func hangDisk() {
+        guard let victim = faults.random.chance(700) ? leadingMember : faults.random.pick(members)
+        else { return }
+        let timeout: Microseconds = scenario.settings.raft.electionTimeoutMicroseconds
+        let duration: Microseconds = faults.random.draw(timeout / 2...8 * timeout)
+        log("n\(victim.id)'s disk hangs for \(duration / 1_000) ms")
+        victim.diskStallsUntil = min(now + duration, scenario.faultMicroseconds)
+    }
+
+    /// Simulates the server's memory budget, which is either exhausted or pauses one client that
+    /// does not read.
+    func applyPressure() {
+        guard let member = faults.random.pick(runningMembers), let process = member.process
+        else { return }
+        let session: Int = faults.random.index(clients.sessions.count)
+        let client: ClientID? = faults.random.chance(500) ? nil : Self.client(ofSession: session)
+        if let client {
+            log("n\(member.id) pauses connection \(client)")
+            process.pausedClients.insert(client)
+            deliver(.clientPaused(client), to: member)
+        } else {
+            log("n\(member.id)'s memory budget is exhausted")
+            process.isMemoryFull = true
+            deliver(.memoryFull(true), to: member)
+        }
+        let end: Microseconds = now + faults.random.draw(UInt64(1_000)...4_000_000)
+        queue.schedule(
+            .pressureEnds(member: member.position, boot: member.boot, client: client),
+            at: min(end, scenario.faultMicroseconds))
+    }
+
+    func relieve(_ member: Member, client: ClientID?) {
+        if let client {
+            member.process?.pausedClients.remove(client)
+            deliver(.clientResumed(client), to: member)
+        } else {
+            member.process?.isMemoryFull = false
+            deliver(.memoryFull(false), to: member)
+        }
+    }
+
+    /// Checks that no range is served to a paused client, and no large range while the budget is
+    /// exhausted.
+    ///
+    /// - Parameter message: The response, or nil if it is streamed in steps.
+    func checkMemoryBudget(serving request: RequestID, _ message: [UInt8]?, at member: Member) {
+        // The limit is an estimate that leaves out headers and field tags.
+        let smallBytes: Int = 2 * 64 * scenario.settings.scheduling.smallRequestWork + 100
+        guard let process = member.process, process.isMemoryFull || !process.pausedClients.isEmpty,
+            let call = clients.requests[request], case .range = call.operation,
+            process.pausedClients.contains(Self.client(ofSession: call.session))
+                || process.isMemoryFull && message?.count ?? .max > smallBytes
+        else { return }
+        guarded { () throws(Violation) in
+            throw Violation("MemoryBudget", "\(call.summary) is served despite the memory budget")
+        }
+    }
+
+    /// Checks that a leader change fails no write before its deadline, unless its member received a
+    /// snapshot.
+    func checkFailover(of call: SimulatedRequest, _ error: EtcdError, at member: Member)
+        throws(Violation)
+    {
+        let patience: Microseconds = min(
+            call.timeoutMicroseconds ?? .max, scenario.settings.requestTimeoutMicroseconds)
+        // Half of the timeout is well before the deadline on any clock that does not jump.
+        guard call.isWrite, error == .timeoutDueToLeaderFailure,
+            now < call.invokedAt + patience / 2,
+            !scenario.machine.jumps, !members.contains(where: \.wasCorrupt),
+            member.process?.lastSnapshotReceived ?? .max < call.invokedAt
+        else { return }
+        throw Violation("Failover", "\(call.summary) failed although it could be retried")
+    }
+}

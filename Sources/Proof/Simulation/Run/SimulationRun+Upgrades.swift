@@ -1,0 +1,68 @@
+import KVCore
+import RaftCore
+import Replica
+
+/// Rolling upgrades and downgrades, one member at a time.
+extension SimulationRun {
+    /// Returns the settings with which a member's process starts.
+    func settings(of member: Member) -> ReplicaSettings {
+        var settings = scenario.settings
+        settings.supportedVersion = member.clusterVersion
+        settings.store.quotaBytes = member.quotaBytes ?? settings.store.quotaBytes
+        settings.placement.leaderPriority = priority(of: member)
+        return settings
+    }
+
+    /// Upgrades a member, or downgrades one while another still runs the older release. Once all
+    /// are upgraded, changes a member's quota.
+    func changeRelease() {
+        let present = members.filter { !$0.condition.isHalted }
+        let older = present.filter { $0.clusterVersion < ClusterVersionRecord.newestVersion }
+        let newer = present.filter { $0.clusterVersion == ClusterVersionRecord.newestVersion }
+        if !older.isEmpty, faults.random.chance(250), let member = faults.random.pick(newer) {
+            log("n\(member.id) is downgraded")
+            member.clusterVersion = scenario.machine.olderClusterVersion
+            crashAndRestart(member, losesPower: false)
+        } else if let member = faults.random.pick(older) {
+            upgrade(member)
+        } else if clients.oracle.model.clusterVersion > ClusterVersionRecord.firstVersion,
+            let member = faults.random.pick(present)
+        {
+            // At cluster version 1, all members must have the same quota.
+            member.quotaBytes = faults.random.draw(UInt64(500)...30_000)
+            log("n\(member.id) gets a quota of \(member.quotaBytes ?? 0) bytes")
+            crashAndRestart(member, losesPower: false)
+        }
+    }
+
+    /// Restarts a member with the newest release.
+    func upgrade(_ member: Member) {
+        guard member.clusterVersion < ClusterVersionRecord.newestVersion else { return }
+        log("n\(member.id) is upgraded")
+        member.clusterVersion = ClusterVersionRecord.newestVersion
+        crashAndRestart(member, losesPower: false)
+    }
+
+    /// Checks that a new cluster version excludes no member that was never upgraded. A downgraded
+    /// member may be excluded, because the leader can miss the downgrade.
+    func checkUpgraded(_ ids: [MemberID], _ rules: ClusterVersionRecord) throws(Violation) {
+        for id in ids where members[Int(id) - 1].highestVersionEver < rules.clusterVersion {
+            throw Violation("Upgrades", "the cluster version rose beyond what n\(id) supports")
+        }
+    }
+
+    /// Completes all upgrades before the recovery time is measured.
+    func finishUpgrades() {
+        for member in members where member.clusterVersion < ClusterVersionRecord.newestVersion {
+            member.clusterVersion = ClusterVersionRecord.newestVersion
+            crash(member, losesPower: false)
+        }
+    }
+
+    /// Returns a reading of the member's wall clock, which may be wrong by minutes.
+    func wallClock(of member: Member) -> ReplicaEvent {
+        .wallClock(Self.wallStart + member.clock.local(at: now) + member.wallAheadMicroseconds)
+    }
+
+    private static let wallStart: Microseconds = 1_700_000_000_000_000
+}

@@ -1,0 +1,128 @@
+import Bounds
+
+/// The revision history: every change since the last compaction, in the order of application.
+///
+/// It consists of append-only chunks of references. Watches replay them, and compaction trims them
+/// from the front. A key's versions are linked from the tree through `VersionStorage.previous`, so
+/// there is no array per key.
+struct RevisionHistory {
+    /// A change, with the space that compacting it frees.
+    struct Change {
+        let version: VersionStorage
+        /// Logical bytes that all changes up to this one, since the store was made or restored,
+        /// have superseded. Cumulative, so a compaction adjusts the quota without a walk.
+        let reclaimedThrough: UInt64
+    }
+
+    /// A fixed number of consecutive changes.
+    private final class Chunk {
+        static let capacity = 1024
+        @exclusivity(unchecked) var changes: ContiguousArray<Change> = []
+
+        init(reserving count: Int) {
+            changes.reserveCapacity(count)
+        }
+    }
+
+    private var chunks: [Chunk] = []
+    /// The number of the oldest retained change. Numbers only increase.
+    private(set) var start = 0
+    /// One more than the number of the newest change.
+    private(set) var end = 0
+    private var firstChunkNumber = 0
+
+    /// Adds a change that supersedes `reclaiming` logical bytes.
+    mutating func append(_ version: consuming VersionStorage, reclaiming: UInt64) {
+        totalReclaimed += reclaiming
+        if end == firstChunkNumber + chunks.count * Chunk.capacity {
+            if !chunks.isEmpty { Bound.historyChunk.reached() }
+            chunks.append(Chunk(reserving: chunks.isEmpty ? 16 : Chunk.capacity))
+        }
+        chunks[chunks.count - 1].changes.append(
+            Change(version: consume version, reclaimedThrough: totalReclaimed))
+        end += 1
+    }
+
+    /// A history with the same changes, to which another thread may append while this one is
+    /// neither appended to nor trimmed.
+    func fork() -> RevisionHistory {
+        var fork = self
+        if let last = chunks.last {
+            let own = Chunk(reserving: Chunk.capacity)
+            own.changes += last.changes
+            fork.chunks[chunks.count - 1] = own
+        }
+        return fork
+    }
+
+    /// The `reclaimedThrough` of the newest change.
+    private(set) var totalReclaimed: UInt64 = 0
+    /// The `reclaimedThrough` of the last trimmed change.
+    private var dropped: UInt64 = 0
+
+    /// The change with this number, which must be in `start..<end`.
+    subscript(number: Int) -> Change {
+        precondition(number >= start && number < end)
+        let offset = number - firstChunkNumber
+        return chunks[offset / Chunk.capacity].changes[offset % Chunk.capacity]
+    }
+
+    /// The number of the first change at or after `revision`.
+    func firstNumber(atOrAfter revision: Int64) -> Int {
+        // Most callers ask for the last few changes, so the search widens from the end.
+        var (low, high, width) = (end, end, 1)
+        while low > start, self[low - 1].version.modRevision >= revision {
+            high = low - 1
+            low = max(start, low - width)
+            width *= 4
+        }
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle].version.modRevision < revision {
+                low = middle + 1
+            } else {
+                high = middle
+            }
+        }
+        return low
+    }
+
+    /// Logical bytes superseded by changes up to and including `revision`.
+    func reclaimed(through revision: Int64) -> UInt64 {
+        let number = firstNumber(atOrAfter: revision + 1)
+        return number > start ? self[number - 1].reclaimedThrough : dropped
+    }
+
+    /// Returns the first revision up to which changes have superseded at least `bytes` logical
+    /// bytes.
+    func revision(reclaiming bytes: UInt64) -> Int64? {
+        var (low, high) = (start, end)
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle].reclaimedThrough < bytes { low = middle + 1 } else { high = middle }
+        }
+        return low < end ? self[low].version.modRevision : nil
+    }
+
+    /// Removes the oldest change and returns its version.
+    mutating func removeFirst() -> VersionStorage {
+        let change = self[start]
+        dropped = change.reclaimedThrough
+        // Clear the slot, because the chunk would otherwise retain up to 1,023 trimmed values.
+        chunks[0].changes[start - firstChunkNumber] = Change(
+            version: trimmedVersion.storage, reclaimedThrough: 0)
+        start += 1
+        if start - firstChunkNumber == Chunk.capacity {
+            // This moves only the chunk references, once per chunk.
+            chunks.removeFirst()
+            firstChunkNumber = start
+        }
+        return change.version
+    }
+}
+
+/// The placeholder for a trimmed change in its chunk; never read.
+private let trimmedVersion = KeyVersion(
+    VersionStorage.make(
+        createRevision: 0, modRevision: 0, version: 0, lease: 0, subRevision: 0, previous: nil,
+        keyLength: 0, valueLength: 0, fill: { _ in }))

@@ -1,0 +1,65 @@
+import ConfigDocuments
+import JSONCoding
+
+/// The reason that a value fails validation, for the client that wrote it.
+///
+/// It may quote numbers and names from the value. Those may be secrets, so a member never logs it.
+public struct InvalidValueError: Error, Sendable, Hashable, CustomStringConvertible {
+    /// The position of the error in the value.
+    public let position: TextPosition
+    /// The cause of the error, and the remedy if that is not obvious.
+    public let reason: String
+    /// Whether only the line is known, and not the column.
+    var isWholeLine: Bool = false
+
+    /// The position and reason on one line. An error that concerns the whole value has no position.
+    public var description: String {
+        if isWholeLine { return "line \(position.line): \(reason)" }
+        return position == TextPosition(line: 1, column: 1) ? reason : "\(position): \(reason)"
+    }
+}
+
+extension InvalidValueError {
+    init(_ error: DocumentError) {
+        self.init(
+            position: TextPosition(line: error.line, column: 1), reason: error.reason,
+            isWholeLine: true)
+    }
+}
+
+/// The reason that a validation rule cannot be parsed, for the rule's author.
+public struct InvalidRuleError: Error, Sendable, Hashable, CustomStringConvertible {
+    /// The position of the error in the rule.
+    public let position: TextPosition
+    /// The cause of the error, and the remedy.
+    public let reason: String
+
+    /// The position and reason on one line.
+    public var description: String { "\(position): \(reason)" }
+}
+
+/// An error at a byte offset. Code that has the whole text converts it to a `ValueFault` or
+/// `InvalidRuleError` with a line and column.
+struct ValidationError: Error {
+    var reason: String
+    var offset = 0
+    var path = ""
+
+    init(_ reason: String, at offset: Int = 0, path: String = "") {
+        self.reason = reason
+        self.offset = offset
+        self.path = path
+    }
+
+    init(_ fault: JSONReader.ParseError) {
+        self.init(fault.reason, at: fault.offset, path: fault.path)
+    }
+
+    func located(inValue value: some Collection<UInt8>) -> InvalidValueError {
+        InvalidValueError(position: TextPosition(offset, in: value, path: path), reason: reason)
+    }
+
+    func located(inRule text: some Collection<UInt8>) -> InvalidRuleError {
+        InvalidRuleError(position: TextPosition(offset, in: text, path: path), reason: reason)
+    }
+}

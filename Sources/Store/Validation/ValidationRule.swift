@@ -1,0 +1,102 @@
+// Validation rules, which decide whether a value may be written under a key.
+//
+// Guarantees
+// - A rejected value comes with the position and the reason, worded for the value's author.
+// - A rule that cannot be enforced exactly is rejected: the error names any unsupported JSON Schema
+//   keyword that would affect which values are accepted.
+// - Validation terminates for any rule and value, within the limits of `ValidationLimits`. It counts
+//   steps instead of time, so all members of a cluster reach the same result.
+// - The module uses no I/O and no clock.
+//
+// Limitations
+// - A schema can refer only to its own subschemas.
+
+import ConfigDocuments
+import JSONCoding
+
+/// A constraint on the values of one key, or of all keys with a prefix.
+public struct ValidationRule: Sendable {
+    enum Kind: Sendable {
+        case json, yaml, boolean, duration, url, properties, env
+        case integer(NumberBounds)
+        case number(NumberBounds)
+        case choice([String])
+        case pattern(Pattern)
+        case schema(Schema)
+        case yamlSchema(Schema)
+    }
+
+    let kind: Kind
+    /// Whether the rule applies only to the key that equals its prefix.
+    public var isExact: Bool = false
+
+    /// Whether the rule needs cluster version 6. Members of earlier versions cannot read it.
+    public var isExtended: Bool {
+        switch kind {
+        case .properties, .env, .yamlSchema: true
+        case .schema(let schema): isExact || schema.isExtended
+        case .json, .yaml, .boolean, .duration, .url, .integer, .number, .choice, .pattern: isExact
+        }
+    }
+
+    /// Warnings about the parts of the rule's schema that have no effect, such as unknown keywords.
+    public var warnings: [String] {
+        switch kind {
+        case .schema(let schema), .yamlSchema(let schema): schema.warnings
+        case .json, .yaml, .boolean, .duration, .url, .properties, .env, .integer, .number, .choice,
+            .pattern:
+            []
+        }
+    }
+
+    /// Validates a value. Returns the reason for rejecting it, or nil if it is valid.
+    public func check(_ value: [UInt8]) -> InvalidValueError? {
+        do throws(ValidationError) {
+            guard value.count <= ValidationLimits.valueBytes else {
+                throw ValidationError(
+                    "the value has \(value.count) bytes; the maximum for a validated value is "
+                        + "\(ValidationLimits.valueBytes)")
+            }
+            switch kind {
+            case .json: _ = try JSONNode.read(value)
+            case .yaml: return YAMLText.check(value)
+            case .yamlSchema(let schema): return YAMLInstance.check(value, schema)
+            case .properties: return Self.fault(in: value, DocumentReader.checkProperties)
+            case .env: return Self.fault(in: value, DocumentReader.checkDotenv)
+            case .boolean: try ScalarValues.checkBoolean(value)
+            case .duration: try ScalarValues.checkDuration(value)
+            case .url: try ScalarValues.checkURL(value)
+            case .integer(let bounds): try ScalarValues.checkInteger(value, bounds)
+            case .number(let bounds): try ScalarValues.checkNumber(value, bounds)
+            case .choice(let choices): try ScalarValues.checkChoice(value, choices)
+            case .pattern(let pattern): try ScalarValues.checkPattern(value, pattern)
+            case .schema(let schema):
+                if let failure = SchemaValidator.firstError(in: [try JSONNode.read(value)], schema)
+                {
+                    throw failure
+                }
+            }
+            return nil
+        } catch {
+            return error.located(inValue: value)
+        }
+    }
+
+    private static func fault(
+        in value: [UInt8], _ check: ([UInt8]) throws(DocumentError) -> Void
+    ) -> InvalidValueError? {
+        do throws(DocumentError) {
+            try check(value)
+            return nil
+        } catch {
+            return InvalidValueError(error)
+        }
+    }
+}
+
+extension ValidationRule: Equatable {
+    /// Returns whether both rules have the same text.
+    public static func == (left: ValidationRule, right: ValidationRule) -> Bool {
+        left.text == right.text
+    }
+}

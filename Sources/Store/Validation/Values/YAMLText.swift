@@ -1,0 +1,51 @@
+import YAMLParsing
+
+/// Validates YAML: one or more documents in which every alias has an anchor and no mapping has a
+/// duplicate key.
+enum YAMLText {
+    static func check(_ value: [UInt8]) -> InvalidValueError? {
+        var reader = YAMLTreeReader(value, maxDepth: ValidationLimits.valueDepth, mode: .validate)
+        do throws(YAMLError) {
+            while try reader.nextDocument() != nil {}
+            return nil
+        } catch {
+            return InvalidValueError(
+                position: TextPosition(line: error.line, column: error.column),
+                reason: reason(for: error)
+            )
+        }
+    }
+
+    private static func reason(for error: YAMLError) -> String {
+        switch error.kind {
+        case .syntax(let problem, isTabIndented: true):
+            "invalid YAML: \(problem); the line begins with a tab, so indent it with spaces"
+        case .encoding(let problem), .syntax(let problem, _):
+            "invalid YAML: \(problem)\(remedy(for: problem))"
+        case .undefinedAlias(let name):
+            "the alias *\(name) has no anchor; define &\(name) before it"
+        case .duplicateKey(let key):
+            "duplicate key \(MessageText.quoted(key.utf8)) in this mapping; remove one of them"
+        case .tooDeep, .aliasNotAllowed, .excessiveAliasing, .secondDocument: error.summary
+        }
+    }
+
+    // MARK: - Remedies
+
+    /// The remedies for libyaml's errors, matched by a fragment of its message.
+    private static let remedies: [(words: String, remedy: String)] = [
+        ("mapping values", "put quotes around strings that contain a colon and a space"),
+        ("expected ':'", "put a colon and a space after the key"),
+        ("expected key", "indent the entries of a mapping equally"),
+        ("expected '-'", "indent the items of a sequence equally"),
+        ("expected ','", "a comma or a bracket is missing"),
+        ("start any token", "put quotes around strings that begin with @, % or `"),
+        ("unexpected end", "a quotation mark is missing"),
+        ("UTF-8", "save the text as UTF-8"),
+    ]
+
+    private static func remedy(for problem: String) -> String {
+        let remedy = remedies.first { problem.contains($0.words) }
+        return remedy.map { "; \($0.remedy)" } ?? ""
+    }
+}

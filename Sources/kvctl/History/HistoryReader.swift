@@ -1,0 +1,255 @@
+import ClientCommand
+import EtcdWire
+import FoundationEssentials
+import KVClient
+import Settings
+
+/// A command's KEY argument, which covers a key and the keys under it.
+struct Subtree: Equatable {
+    let text: String
+    /// Whether it covers only the key itself.
+    var isKey = false
+
+    /// `config` covers that key and all keys under `config/`. An argument that does not end in a
+    /// letter or digit is a plain prefix.
+    var ranges: [KeyRange] {
+        guard !isKey else { return [.key(text.rawBytes)] }
+        let prefix = DirectoryPrefix(text.rawBytes)
+        return (prefix.hasAddedSlash ? [.key(text.rawBytes)] : []) + [.prefix(prefix.bytes)]
+    }
+}
+
+/// The state of a key at a past revision.
+enum PastValue: Equatable {
+    case absent
+    case value(Etcd.KeyValue)
+    /// An automatic change has replaced the value, and it was not retained.
+    case unknown
+
+    /// Reconstructs a key's state at a compacted revision.
+    ///
+    /// - Parameters:
+    ///   - changes: the key's change history, newest first.
+    ///   - present: the key's current state.
+    init(
+        at revision: Int64, _ changes: some BidirectionalCollection<Etcd.ChangeRecord>,
+        present: Etcd.KeyValue?
+    ) {
+        if let present, present.modRevision <= revision {
+            self = .value(present)
+            return
+        }
+        let earlier = changes.first { $0.kv.modRevision <= revision }
+        if let earlier, earlier.kv.modRevision == revision {
+            self = earlier.kv.version == 0 ? .absent : .value(earlier.kv)
+            return
+        }
+        if let later = changes.last(where: { $0.kv.modRevision > revision }) {
+            self = Self.value(at: revision, between: earlier, and: later)
+            return
+        }
+        guard let present else {
+            // A recorded deletion still holds. Otherwise the key was deleted at an unknown
+            // revision.
+            self = earlier?.kv.version == 0 ? .absent : .unknown
+            return
+        }
+        self = Self.value(between: earlier, and: present)
+    }
+
+    /// The state between a recorded change and a later, unrecorded one.
+    private static func value(
+        between earlier: Etcd.ChangeRecord?, and next: Etcd.KeyValue
+    ) -> PastValue {
+        // A deleted key may have been recreated and deleted again.
+        guard let earlier, earlier.kv.version > 0 else { return .unknown }
+        // The recorded value is valid only if `next` directly replaced it.
+        let isNext =
+            next.createRevision == earlier.kv.createRevision
+            && next.version == earlier.kv.version + 1
+        return isNext ? .value(earlier.kv) : .unknown
+    }
+
+    /// The state before a recorded change, which records the value that it replaced.
+    private static func value(
+        at revision: Int64, between earlier: Etcd.ChangeRecord?, and later: Etcd.ChangeRecord
+    ) -> PastValue {
+        switch later.previousRevision {
+        case 0: .absent
+        case let previous where previous > 0 && previous <= revision:
+            if later.hasPrevKv {
+                .value(later.prevKv)
+            } else if let earlier, earlier.kv.modRevision == later.previousRevision {
+                earlier.kv.version > 0 ? .value(earlier.kv) : .absent
+            } else {
+                // The change created the key, or its previous value was not retained.
+                later.kv.version == 1 ? .absent : .unknown
+            }
+        default: later.hasPrevKv ? value(between: earlier, and: later.prevKv) : .unknown
+        }
+    }
+}
+
+/// Reads past states of keys: from the revision history, or from the change history if the revision
+/// is compacted.
+struct HistoryReader {
+    private static let pageKeys: Int64 = 1_000
+
+    private let client: KVClient
+    private let subtree: Subtree
+    /// The subtree's ranges that the caller may read.
+    private let ranges: [KeyRange]
+    /// The current state of the keys.
+    private(set) var current: [Data: Etcd.KeyValue] = [:]
+    /// The revision at which `present` was read.
+    private(set) var revision: Int64 = 0
+    private var cachedHistory: ChangeHistory?
+
+    init(_ client: KVClient, _ subtree: Subtree) async throws {
+        (self.client, self.subtree) = (client, subtree)
+        (ranges, revision) = try await Self.readable(subtree.ranges, by: client)
+        current = try await pairs(at: revision)
+    }
+
+    /// Returns the ranges that the caller may read, and the store's revision.
+    static func readable(
+        _ ranges: [KeyRange], by client: KVClient
+    ) async throws(KVClientError) -> ([KeyRange], Int64) {
+        do throws(KVClientError) {
+            return (ranges, try await client.range(.keys(.key(ranges[0].start))).header.revision)
+        } catch {
+            // A permission for `config/` does not include the key `config`.
+            guard error.kind == .refused(.permissionDenied), ranges.count > 1 else { throw error }
+            return try await readable(Array(ranges.dropFirst()), by: client)
+        }
+    }
+
+    private func pairs(at revision: Int64) async throws(KVClientError) -> [Data: Etcd.KeyValue] {
+        var pairs: [Data: Etcd.KeyValue] = [:]
+        for range in ranges {
+            var request = Etcd.RangeRequest.keys(range)
+            (request.revision, request.limit) = (revision, Self.pageKeys)
+            if request.rangeEnd.isEmpty {
+                for pair in try await client.range(request).kvs { pairs[pair.key] = pair }
+                continue
+            }
+            var scan = RangeScan(client, request)
+            while let page = try await scan.next() { for pair in page { pairs[pair.key] = pair } }
+        }
+        return pairs
+    }
+
+    /// The change history of the ranges, sorted by key and then newest first.
+    private mutating func changeHistory() async throws(KVClientError) -> ChangeHistory {
+        if let cachedHistory { return cachedHistory }
+        var all = ChangeHistory()
+        for range in ranges {
+            let part = try await client.changeHistory(of: range)
+            all.changes += part.changes
+            all.oldestRevision = part.oldestRevision
+        }
+        cachedHistory = all
+        return all
+    }
+
+    /// The authors and reasons of the recorded changes, by revision and key.
+    mutating func notes() async throws(KVClientError) -> [Int64: [Data: Etcd.ChangeNote]] {
+        try await changeHistory().changes.reduce(into: [:]) {
+            $0[$1.kv.modRevision, default: [:]][$1.kv.key] = $1.note
+        }
+    }
+
+    /// Changes before this revision may have been discarded.
+    mutating func oldestRevision() async throws(KVClientError) -> Int64 {
+        try await changeHistory().oldestRevision
+    }
+
+    /// Resolves a point in time to a revision.
+    private mutating func revision(of point: PointInTime, isRollbackTarget: Bool) async throws
+        -> Int64
+    {
+        switch point {
+        case .revision(let wanted):
+            guard wanted <= revision else {
+                throw CommandFailure(
+                    "revision \(wanted) is in the future; the latest is \(revision)")
+            }
+            return wanted
+        case .time(let time):
+            let known = try await TimeResolver(client: client, range: ranges[0], name: subtree.text)
+                .revision(at: time, isRollbackTarget: isRollbackTarget)
+            return min(known, revision)
+        }
+    }
+
+    /// The state of the keys at a point in time, without the keys that did not exist.
+    mutating func state(at point: PointInTime, isRollbackTarget: Bool = false) async throws
+        -> PastState
+    {
+        let wanted = try await revision(of: point, isRollbackTarget: isRollbackTarget)
+        var state = PastState(revision: wanted)
+        guard wanted < revision else {
+            state.pairs = current
+            return state
+        }
+        do throws(KVClientError) {
+            state.pairs = try await pairs(at: wanted)
+            return state
+        } catch {
+            guard error.cause == EtcdError.compacted.message else { throw error }
+        }
+        let retained = try await changeHistory()
+        guard wanted >= retained.oldestRevision else {
+            throw CommandFailure(
+                "revision \(wanted) is compacted, and the change history starts at revision \(retained.oldestRevision); "
+                    + "kvctl history \(subtree.text.shellQuoted) lists the retained changes"
+            )
+        }
+        Output.note(
+            "kvctl: revision \(wanted) is compacted, so keys that an application has deleted since are missing"
+        )
+        let changes = Dictionary(grouping: retained.changes) { $0.kv.key }
+        for key in Set(current.keys).union(changes.keys) {
+            switch PastValue(at: wanted, changes[key] ?? [], present: current[key]) {
+            case .absent: break
+            case .value(let pair): state.pairs[key] = pair
+            case .unknown: state.unknown.insert(key)
+            }
+        }
+        return state
+    }
+}
+
+/// The state of some keys at a revision.
+struct PastState {
+    var revision: Int64
+    var pairs: [Data: Etcd.KeyValue] = [:]
+    /// The keys whose state cannot be reconstructed.
+    var unknown: Set<Data> = []
+}
+
+/// The difference between two states.
+struct StateDifference {
+    /// A key, with its pair in each state.
+    struct Item {
+        let key: Data
+        let old: Etcd.KeyValue?
+        let new: Etcd.KeyValue?
+    }
+
+    /// Sorted by key.
+    let items: [Item]
+    /// The keys whose state is unknown on either side, sorted.
+    let unknown: [Data]
+}
+
+extension StateDifference {
+    init(from old: PastState, to new: PastState) {
+        let unknown = old.unknown.union(new.unknown)
+        self.unknown = unknown.sorted { $0.lexicographicallyPrecedes($1) }
+        items = Set(old.pairs.keys).union(new.pairs.keys).subtracting(unknown)
+            .filter { old.pairs[$0]?.value != new.pairs[$0]?.value }
+            .sorted { $0.lexicographicallyPrecedes($1) }
+            .map { Item(key: $0, old: old.pairs[$0], new: new.pairs[$0]) }
+    }
+}

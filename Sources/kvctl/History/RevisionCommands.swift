@@ -1,0 +1,138 @@
+import ArgumentParser
+import ClientCommand
+import FoundationEssentials
+import JSONCoding
+import KVClient
+import Settings
+
+/// `kvctl diff`.
+struct DiffCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "diff", abstract: "Compare keys at two points in time.",
+        discussion: """
+            Covers KEY and all keys under KEY/. Keys are marked "+" (added), "-" (deleted) or "~" \
+            (modified).
+
+              kvctl diff config --from 10m
+              kvctl diff config --from "2026-12-24 18:00" --to 1234
+            """)
+
+    @Argument(help: "The key or key prefix.")
+    var key: String
+
+    @Option(help: PointInTime.help)
+    var from: PointInTime
+
+    @Option(help: PointInTime.help)
+    var to: PointInTime?
+
+    @OptionGroup var globals: GlobalOptions
+
+    func run() async throws {
+        let client = try globals.makeClient()
+        var reader = try await HistoryReader(client, Subtree(text: key))
+        if reader.current.isEmpty { await SlashHint.note(for: key.rawBytes, client) }
+        let old = try await reader.state(at: from)
+        let new = try await reader.state(at: to ?? .revision(reader.revision))
+        Output.write(globals.printer.difference(StateDifference(from: old, to: new)))
+    }
+}
+
+/// `kvctl blame`.
+struct BlameCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "blame", abstract: "Show who changed each key last, when and why.",
+        discussion: "Covers KEY and all keys under KEY/.")
+
+    @Argument(help: "The key or key prefix.")
+    var key: String
+
+    @OptionGroup var globals: GlobalOptions
+
+    func run() async throws {
+        let client = try globals.makeClient()
+        var reader = try await HistoryReader(client, Subtree(text: key))
+        if reader.current.isEmpty { await SlashHint.note(for: key.rawBytes, client) }
+        let notes = try await reader.notes()
+        let pairs = reader.current.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        Output.write(
+            globals.printer.blame(
+                pairs.map { ($0, notes[$0.modRevision]?[$0.key]) },
+                since: try await reader.oldestRevision()))
+    }
+}
+
+/// `kvctl rollback`.
+struct RollbackCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rollback",
+        abstract: "Restore keys to their values at an earlier point in time.",
+        discussion: """
+            Covers KEY and all keys under KEY/. Prints the diff first: "+" is recreated, "-" did \
+            not exist then and is deleted, "~" gets its old value. Concurrent changes are never \
+            overwritten. Keys attached to a lease are skipped.
+
+              kvctl rollback config --to 10m -m "the new limits were wrong"
+              kvctl rollback config/app.yaml --to 1234 --dry-run
+            """)
+
+    @Argument(help: "The key or key prefix.")
+    var key: String
+
+    @Option(help: PointInTime.help)
+    var to: PointInTime
+
+    @Flag(help: "Print the diff without writing.")
+    var dryRun = false
+
+    @OptionGroup var change: ChangeOptions
+
+    @OptionGroup var globals: GlobalOptions
+
+    func run() async throws {
+        let client = try globals.makeClient(reason: change.reason)
+        var reader = try await HistoryReader(client, Subtree(text: key))
+        let target = try await reader.state(at: to, isRollbackTarget: true)
+        let present = try await reader.state(at: .revision(reader.revision))
+        let whole = StateDifference(from: present, to: target)
+        let difference = whole.withoutLeased
+        // JSON output has only the result, without the diff.
+        if globals.writeOut != .json || dryRun {
+            Output.write(globals.printer.difference(difference))
+        }
+        let leased = Set(whole.items.map(\.key)).subtracting(difference.items.map(\.key))
+        if !leased.isEmpty {
+            let names = leased.sorted { $0.lexicographicallyPrecedes($1) }.prefix(5)
+                .map(globals.printer.cell).joined(separator: ", ")
+            Output.note(
+                "kvctl: skipped keys that are attached to a lease: \(names)"
+                    + (leased.count > 5 ? " and \(leased.count - 5) more" : ""))
+        }
+        guard !difference.items.isEmpty else {
+            if present.pairs.isEmpty { await SlashHint.note(for: key.rawBytes, client) }
+            if !dryRun { globals.writeIfJSON(Self.json(revision: reader.revision, changed: 0)) }
+            return Output.note(
+                "kvctl: nothing \(whole.unknown.isEmpty && leased.isEmpty ? "" : "else ")differs from revision "
+                    + "\(target.revision)")
+        }
+        try await StoredRules.check(difference.newValues, client)
+        try change.check(keyCount: difference.items.count)
+        guard !dryRun else {
+            return Output.note(
+                "kvctl: dry run; nothing was changed, but "
+                    + "\(Words.count(difference.items.count, "key")) would be rolled back"
+            )
+        }
+        let writer = try await ChangeWriter(client, change)
+        let revision = try await RollbackPlan(difference.items).execute(writer, globals)
+        Output.write(
+            globals.printer.awaitingConfirmation(of: writer).result(
+                "rolled back \(Words.count(difference.items.count, "key")) to revision \(target.revision)",
+                Self.json(revision: revision, changed: difference.items.count)))
+        writer.printConfirmationHint(globals)
+    }
+
+    private static func json(revision: Int64, changed: Int) -> [(String, JSON)] {
+        [("revision", .integer(revision)), ("changed", .integer(Int64(changed)))]
+    }
+}

@@ -1,0 +1,35 @@
+import KVClient
+
+/// Lists the direct children of a prefix, skipping over the keys of large subdirectories.
+struct DirectoryListing {
+    private static let minKeys: Int64 = 256
+    private static let maxKeys: Int64 = 50_000
+
+    private var lister: DirectoryLister
+    private var scan: RangeScan
+
+    init(_ client: KVClient, prefix: [UInt8]) {
+        lister = DirectoryLister(prefix: prefix)
+        scan = RangeScan(client, KeyDirectory.keys(prefix, pageKeys: Self.minKeys))
+    }
+
+    /// Passes the names to `take` in order, all read at one revision.
+    mutating func read(_ take: ([UInt8]) -> Void) async throws {
+        while let pairs = try await scan.next() {
+            var nameCount = 0
+            for pair in pairs {
+                guard let name = lister.take(Array(pair.key)) else { continue }
+                take(name)
+                nameCount += 1
+            }
+            if let directory = lister.lastDirectory, let last = pairs.last,
+                last.key.starts(with: directory)
+            {
+                scan.skip(directory)
+            }
+            let isMostlyPrefixes = pairs.count > 8 * nameCount
+            scan.request.limit =
+                isMostlyPrefixes ? Self.minKeys : min(scan.request.limit * 4, Self.maxKeys)
+        }
+    }
+}

@@ -1,0 +1,63 @@
+import ClientCommand
+import KVClient
+import KVRollouts
+import Settings
+
+/// The rollout subscriber of `kvctl watch --as`.
+struct WatchSubscriber: Sendable {
+    /// The argument of `--as`.
+    let text: String
+    private let client: KVClient
+    private let range: KeyRange
+    private let identity: Subscriber
+    private let reports: SubscriberStatusReporter
+
+    init(_ text: String, _ client: KVClient, of range: RangeArguments) throws(CommandFailure) {
+        (identity, self.text) = (try SubscriberOption.identity(text), text)
+        (self.client, self.range) = (client, range.range)
+        reports = SubscriberStatusReporter(client, of: identity, range: range.key)
+    }
+
+    /// Passes the current state and then each change to `take`, until the task is cancelled.
+    func follow(_ take: (ChangeBatch) async throws -> Void) async throws {
+        var tracker = KeyTracker()
+        let seen = client.follow(
+            range, as: identity, reports: reports,
+            rolloutsDenied: SubscriberOption.warnOfStableValues)
+        for try await notice in seen {
+            switch notice {
+            case .state(let pairs, let revision):
+                try await take(tracker.replace(with: pairs, revision: revision))
+            case .changes(let events, let revision):
+                tracker.follow(events)
+                try await take(ChangeBatch(events: events, revision: revision))
+            case .interrupted(let error): Output.printError("\(error); retrying")
+            case .resumed: Output.note("kvctl: the watch resumed")
+            }
+        }
+    }
+
+    /// Reports an applied revision. A failure, such as a missing permission, is only printed.
+    func reportApplied(_ revision: Int64) async {
+        await send { () throws(KVClientError) in try await reports.reportApplied(revision: revision)
+        }
+    }
+
+    /// Reports that a revision could not be applied.
+    func reportFailure(_ reason: String, at revision: Int64) async {
+        await send { () throws(KVClientError) in
+            try await reports.reportFailure(reason, at: revision)
+        }
+    }
+
+    /// Removes the subscriber's status.
+    func end() async { await reports.end() }
+
+    private func send(_ report: () async throws(KVClientError) -> Void) async {
+        do throws(KVClientError) {
+            try await report()
+        } catch {
+            Output.printError("cannot report the subscriber's status: \(error)")
+        }
+    }
+}

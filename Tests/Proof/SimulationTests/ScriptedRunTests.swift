@@ -1,0 +1,107 @@
+import EtcdWire
+import DurableLog
+import KVCore
+import RaftCore
+import Testing
+
+@testable import Replica
+@testable import Simulation
+
+/// Rare histories in which the simulator must not report a false violation or inject an
+/// unsurvivable fault.
+@Suite("A scripted simulation run")
+struct ScriptedRunTests {
+    /// Runs three members under load, then rolls a follower back to a stale copy of its directory.
+    private func runWithStaleCopy() throws -> (SimulationRun, leader: Member, victim: Member) {
+        var scenario = Scenario()
+        scenario.members = 3
+        (scenario.settings.snapshotEntries, scenario.settings.reportMicroseconds) = (20, 500_000)
+        let simulation = SimulationRun(seed: 1, scenario: scenario)
+        simulation.runUntil(4_000_000)
+        let leader = try #require(simulation.leadingMember)
+        let victim = try #require(simulation.members.first { $0 !== leader })
+        simulation.copyDirectory(of: victim)
+        simulation.runUntil(10_000_000)
+        try #require(simulation.rollBackDirectory(of: victim) && simulation.violation == nil)
+        return (simulation, leader, victim)
+    }
+
+    @Test("the hello of a snapshot transfer stops a member with a stale directory")
+    func snapshotHello() throws {
+        let (simulation, leader, victim) = try runWithStaleCopy()
+        let process = try #require(leader.process)
+        simulation.transfer(
+            SnapshotName.file(process.replica.snapshotIndex), term: process.replica.term,
+            from: leader, boot: leader.boot, to: victim, .installer)
+        #expect(victim.condition.isHalted && simulation.violation == nil)
+    }
+
+    @Test("a member with a stale directory may reject a forwarded write, but not forward one")
+    func refusal() throws {
+        let (simulation, leader, victim) = try runWithStaleCopy()
+        let refusal = PeerMessage.forwardRejected(.init(sequences: [1], reason: nil))
+        simulation.checkOutdated(victim, sending: PeerCodec.encode(refusal), to: leader.position)
+        #expect(simulation.violation == nil)
+        let forward = PeerMessage.forward(term: 1, envelopes: [])
+        simulation.checkOutdated(victim, sending: PeerCodec.encode(forward), to: leader.position)
+        #expect("\(simulation.violation as Any)".contains("participates with a stale directory"))
+    }
+
+    @Test(
+        "a member whose stale directory few peers can detect is stopped before the final partition")
+    func finalPartition() throws {
+        let (simulation, _, victim) = try runWithStaleCopy()
+        victim.isPartlyDetectable = true
+        simulation.heal()
+        #expect(victim.condition.isHalted)
+    }
+
+    @Test("no disk is corrupted that a stopped leader's uncommitted configuration needs")
+    func rotAfterRemoval() throws {
+        var scenario = Scenario()
+        scenario.members = 3
+        let simulation = SimulationRun(seed: 1, scenario: scenario)
+        simulation.runUntil(4_000_000)
+        let leader = try #require(simulation.leadingMember)
+        let others = simulation.members.filter { $0 !== leader }
+        #expect(simulation.isMajorityIntact(without: others[0]))
+        let remaining = simulation.membership(at: leader).members.filter { $0.id != others[1].id }
+        let record = MembershipRecord(members: remaining, removedIDs: [others[1].id])
+        simulation.sendOperatorRequest(.changeMembership, record.encode(), at: leader)
+        try #require(leader.process?.replica.configuration.voters.count == 2)
+        simulation.crash(leader, losesPower: false)
+        #expect(!simulation.isMajorityIntact(without: others[0]))
+    }
+
+    @Test("no member is lost while a request to remove another is in flight")
+    func lossDuringRemoval() throws {
+        var scenario = Scenario()
+        scenario.members = 3
+        let simulation = SimulationRun(seed: 1, scenario: scenario)
+        simulation.runUntil(4_000_000)
+        let leader = try #require(simulation.leadingMember)
+        let others = simulation.members.filter { $0 !== leader }
+        #expect(simulation.mayLose(others[0]))
+        var body: [UInt8] = []
+        WireWriter.appendUInt64(1, others[1].id, to: &body)
+        simulation.sendOperatorRequest(.member(.remove), body, at: others[1])
+        try #require(leader.process?.replica.configuration.voters.count == 3)
+        #expect(!simulation.mayLose(others[0]))
+    }
+
+    @Test("the healed majority includes a member whose promotion is pending")
+    func promotion() throws {
+        var scenario = Scenario.steady(seed: 1)
+        scenario.members = 1
+        scenario.network.minDelayMicroseconds = 10_000
+        scenario.network.maxDelayMicroseconds = 10_000
+        let simulation = SimulationRun(seed: 1, scenario: scenario)
+        while simulation.leadingMember?.process?.replica.heldChange != .promote(id: 2) {
+            try #require(simulation.now < scenario.faultMicroseconds && simulation.violation == nil)
+            simulation.runUntil(simulation.now + 1_000)
+        }
+        let voters = simulation.leadingMember?.process?.replica.configuration.voters
+        #expect(voters == [1])
+        for _ in 0..<20 { #expect(simulation.chooseMajority() == [0, 1]) }
+    }
+}

@@ -1,0 +1,140 @@
+import DurableLog
+import KVCore
+import RaftCore
+import TestSupport
+import Testing
+
+@testable import Replica
+
+/// Data directories that are rolled back, by a backup or a virtual machine snapshot.
+@Suite("Stale data directories")
+struct StaleDirectoryTests {
+    private func cluster() throws -> TestCluster {
+        let cluster = try TestCluster(size: 3, seed: 21)
+        cluster.run(microseconds: 3_000_000)
+        return cluster
+    }
+
+    private func put(_ count: Int, to cluster: TestCluster, on position: Int = 1) {
+        for number in 0..<count {
+            _ = cluster.put("k\(number)", "value", on: position)
+            cluster.run(microseconds: 20_000)
+        }
+    }
+
+    /// Returns the number of frames that a member has sent.
+    private func frames(of position: Int, _ cluster: TestCluster) -> Int {
+        cluster.frameCounts.reduce(0) { $0 + ($1.key[0] == position ? $1.value : 0) }
+    }
+
+    private func isOutdated(_ failure: ReplicaFailure?) -> Bool {
+        if case .staleDirectory = failure { true } else { false }
+    }
+
+    @Test("a member with a copy from before its last start stops before sending anything")
+    func earlierStart() throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        let copy = cluster.nodes[0].disk
+        cluster.crash(0)
+        try cluster.start(0)
+        cluster.run(microseconds: 3_000_000)
+        cluster.crash(0)
+        cluster.nodes[0].disk = copy
+        let sent = frames(of: 0, cluster)
+        try cluster.start(0)
+        #expect(isOutdated(cluster.nodes[0].stopped))
+        cluster.run(microseconds: 3_000_000)
+        #expect(frames(of: 0, cluster) == sent)
+    }
+
+    @Test("a copy from the same process is detected by the index that the member held since")
+    func sameStart() throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        let copy = cluster.nodes[0].disk
+        // Write for longer than the interval between two reports.
+        put(600, to: cluster)
+        cluster.crash(0)
+        cluster.nodes[0].disk = copy
+        try cluster.start(0)
+        #expect(isOutdated(cluster.nodes[0].stopped))
+    }
+
+    @Test("a restarted member stays out of consensus until all peers have checked its directory")
+    func silence() throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        let copy = cluster.nodes[0].disk
+        cluster.crash(1)
+        put(600, to: cluster, on: 2)
+        cluster.crash(0)
+        cluster.nodes[0].disk = copy
+        let sent = frames(of: 0, cluster)
+        // This member was down, so it cannot detect the stale copy.
+        try cluster.start(1)
+        try cluster.start(0, reaching: [1])
+        cluster.run(microseconds: 200_000)
+        #expect(cluster.nodes[0].stopped == nil)
+        // The only frame is its zone and priority, which do not depend on the directory.
+        #expect(frames(of: 0, cluster) == sent + 1)
+        cluster.connect(0, 2)
+        #expect(isOutdated(cluster.nodes[0].stopped))
+    }
+
+    @Test("a member installs no snapshot before its directory is checked")
+    func snapshotDuringSilence() throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        let leader = try #require(cluster.leaderPosition)
+        let (victim, witness) = ((leader + 1) % 3, (leader + 2) % 3)
+        let copy = cluster.nodes[victim].disk
+        put(600, to: cluster, on: leader)
+        cluster.crash(victim)
+        cluster.run(microseconds: 10_000)
+        cluster.nodes[victim].disk = copy
+        try cluster.start(victim, reaching: [])
+        let source = try #require(cluster.nodes[leader].running)
+        let lastIndex = cluster.nodes[victim].status?.lastIndex
+        cluster.stream(
+            from: leader, to: victim, file: SnapshotName.file(source.replica.snapshotIndex),
+            term: source.replica.term)
+        #expect(cluster.nodes[victim].status?.lastIndex == lastIndex)
+        cluster.connect(victim, witness)
+        #expect(isOutdated(cluster.nodes[victim].stopped))
+    }
+
+    @Test("a restarted member does not wait forever for an unreachable peer")
+    func unreachable() throws {
+        let cluster = try cluster()
+        for position in 0..<3 { cluster.crash(position) }
+        try cluster.start(0, reaching: [])
+        try cluster.start(1, reaching: [0])
+        cluster.run(microseconds: 3_000_000)
+        #expect(cluster.nodes.prefix(2).contains { $0.running?.replica.isLeader ?? false })
+    }
+
+    @Test("a current directory is accepted after any number of restarts")
+    func newest() throws {
+        let cluster = try cluster()
+        for _ in 0..<5 {
+            put(20, to: cluster)
+            cluster.crash(0)
+            let copy = cluster.nodes[0].disk
+            cluster.nodes[0].disk = copy
+            try cluster.start(0)
+            cluster.run(microseconds: 1_000_000)
+            #expect(cluster.nodes[0].stopped == nil)
+        }
+    }
+
+    @Test("an idle cluster writes no entries")
+    func rest() throws {
+        let cluster = try cluster()
+        put(10, to: cluster)
+        cluster.run(microseconds: 30_000_000)
+        let index = cluster.nodes[0].status?.lastIndex
+        cluster.run(microseconds: 300_000_000)
+        #expect(cluster.nodes[0].status?.lastIndex == index)
+    }
+}

@@ -1,0 +1,76 @@
+import ProcessSupport
+import TestSupport
+import Foundation
+import WebUI
+import Testing
+
+/// The web UI, tested in Debian's Chromium.
+@Suite("Web UI", .serialized)
+struct WebUITests {
+    @Test("the program embeds every file of the web UI") func files() throws {
+        let folder = Repository.url("Sources/WebUI/Files")
+        let names = try FileManager.default.contentsOfDirectory(atPath: folder.path)
+        var count = 0
+        let first = martlet_web_assets(&count)
+        let assets = UnsafeBufferPointer(start: first, count: count)
+        #expect(assets.map { String(cString: $0.name) }.sorted() == names.sorted())
+        for asset in assets {
+            let name = String(cString: asset.name)
+            let content = try Data(contentsOf: folder.appendingPathComponent(name))
+            #expect(Data(bytes: asset.bytes, count: asset.count) == content, "\(name)")
+        }
+    }
+
+    @Test(
+        "users can read, search, edit and watch keys, and no concurrent change is lost",
+        .needs(.browser, .pythonClients))
+    func browser() async throws {
+        let cluster = try await Self.startedCluster()
+        try Self.expectOK([], cluster)
+    }
+
+    @Test(
+        "destructive actions state their effects, and the editor marks errors",
+        .needs(.browser, .pythonClients))
+    func guidance() async throws {
+        let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
+        try Self.expectOK(
+            [
+                "reverts_the_narrowest_scope", "shows_what_a_lease_reverts",
+                "marks_the_line_of_an_error",
+            ], cluster)
+    }
+
+    @Test("operators see services, drain them and set weights", .needs(.browser, .pythonClients))
+    func services() async throws {
+        let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
+        try Self.expectOK(["operates_services"], cluster)
+    }
+
+    @Test(
+        "without a leader, the web UI shows that it is read-only", .needs(.browser, .pythonClients))
+    func readOnly() async throws {
+        let cluster = try await Self.startedCluster()
+        for member in 1...2 { #expect(cluster.terminate(member) == 0) }
+        try Self.expectOK(["says_that_it_is_read_only"], cluster)
+    }
+
+    private static func startedCluster(size: Int = 3) async throws -> ProcessCluster {
+        let cluster = try ProcessCluster(
+            size: size, extraArguments: ["--zone=east-1", "--leader-priority=0"])
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        try await eventually("cluster version 6, which a purge needs", limit: .seconds(60)) {
+            try cluster.control("history", "purge", "nothing").code == 0
+        }
+        return cluster
+    }
+
+    private static func expectOK(_ behaviours: [String], _ cluster: ProcessCluster) throws {
+        let result = try run(
+            PythonScript.interpreter,
+            [PythonScript.path("page.py"), "\(cluster.clientPorts[0])"] + behaviours,
+            limitSeconds: 600)
+        #expect(result.output == "ok\n", "\(result.errors)")
+    }
+}
