@@ -89,10 +89,12 @@ extension Replica {
             case .changeMembership: try membership.acceptRecord(request, &node, &writes)
             case .member(let kind): try membership.acceptChange(request, kind, &node, &writes)
             case .moveLeader: try transfers.accept(request, &node, &preference)
-            case .alarm: try acceptAlarm(request)
-            case .auth(let call): try acceptAuth(request, call)
-            case .extensionRequest(.purge): try acceptPurge(request)
-            case .extensionRequest(let call): try acceptExtension(request, call)
+            case .alarm: try writes.acceptAlarm(request, &node, &reads, corruption)
+            case .auth(.change): writes.acceptAuthChange(request, &node, &versionManager)
+            case .auth(let call): reads.pending.add(request, .auth(call, body: request.body), node)
+            case .extensionRequest(.purge): try writes.acceptPurge(request, &node, &versionManager)
+            case .extensionRequest(let call):
+                try writes.acceptExtension(request, call, &node, &reads, &versionManager)
             }
         } catch {
             guard error != .extendedRule else {
@@ -102,95 +104,6 @@ extension Replica {
             }
             node.effects.append(.fail(request.id, error))
         }
-    }
-
-    /// Alarms are listed after a read round, and raised and disarmed through the log.
-    private mutating func acceptAlarm(_ request: ClientRequest) throws(RequestFailure) {
-        let alarm: AlarmRequest
-        do throws(EtcdError) {
-            alarm = try AlarmRequest(decoding: request.body[...])
-        } catch {
-            throw RequestFailure(error)
-        }
-        if alarm.action == .get {
-            return reads.acceptAlarmList(request, kind: alarm.kind, &node, corruption)
-        }
-        if node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion {
-            guard alarm.action == .deactivate else {
-                throw RequestFailure(
-                    .notCapable,
-                    detail: "alarms need cluster version 2; upgrade and start all members")
-            }
-            var message: [UInt8] = []
-            AlarmResponse.append(node.responseHeader, [], to: &message)
-            return node.respond(request.id, message)
-        }
-        writes.propose(.alarm, request.body[...], for: request, &node)
-    }
-
-    private mutating func acceptAuth(
-        _ request: ClientRequest, _ call: AuthRequestKind
-    ) throws(RequestFailure) {
-        guard call == .change else {
-            return reads.pending.add(request, .auth(call, body: request.body), node)
-        }
-        guard AuthEntry.decode(request.body[...]) != nil else {
-            preconditionFailure("the shell must pass a valid auth entry")
-        }
-        guard node.store.versionRecord.clusterVersion >= ClusterVersionRecord.versionWithUsers
-        else {
-            return versionManager.hold(
-                request, untilVersion: ClusterVersionRecord.versionWithUsers,
-                otherwise: """
-                    users and roles need cluster version 3, but a member is down or runs an older \
-                    release; upgrade and start all members
-                    """, node)
-        }
-        writes.propose(.auth, request.body[...], for: request, &node)
-    }
-
-    private mutating func acceptExtension(
-        _ request: ClientRequest, _ call: ExtensionRequest
-    ) throws(RequestFailure) {
-        guard let kind = call.entry else {
-            return reads.pending.add(request, .extensionRequest(call, body: request.body), node)
-        }
-        guard node.store.supportsChangeHistory else {
-            return versionManager.hold(
-                request, untilVersion: ClusterVersionRecord.versionWithChangeHistory,
-                otherwise: """
-                    confirmed commits and last wills need cluster version 4, but a member is down \
-                    or runs an older release; upgrade and start all members
-                    """, node)
-        }
-        let body = request.body[...]
-        let change = try parse { () throws(WireError) in try LeaseTransaction(decoding: body) }
-        if let transaction = change.transaction {
-            let limit = node.settings.maxTxnOperations
-            try check { () throws(EtcdError) in
-                try RequestValidation.checkOperations(transaction, maximumOperations: limit)
-            }
-        } else if call == .confirmedCommit {
-            throw RequestFailure(.emptyKey)
-        }
-        guard let transaction = change.transaction, node.store.needsValidation(transaction) else {
-            return writes.propose(kind, body, for: request, &node)
-        }
-        try writes.proposeChecked(kind, body, for: request, writing: transaction, &node)
-    }
-
-    private mutating func acceptPurge(_ request: ClientRequest) throws(RequestFailure) {
-        let body = request.body[...]
-        _ = try parse { () throws(WireError) in try PurgeRequest(decoding: body) }
-        guard node.store.canPurge else {
-            return versionManager.hold(
-                request, untilVersion: ClusterVersionRecord.versionWithPurgeAndDocumentRules,
-                otherwise: """
-                    purging needs cluster version 6, but a member is down or runs an older release; \
-                    upgrade and start all members
-                    """, node)
-        }
-        writes.propose(.purge, body, for: request, &node)
     }
 
     // MARK: - Pending requests
