@@ -137,18 +137,16 @@ let package = Package(
                 "NIOCore", "NIOSSL", "NIOTLS",
             ]),
 
-        library("Sources/WebUI", exclude: ["Files"]),
+        .target(name: "CWebUI", path: "Sources/WebUI", exclude: ["Files"]),
         program(
             "Sources/KVServer",
             [
-                "ByteCoding", "CAsyncIO", "CCrypt", "CJemalloc", "CResolver", "CZlib",
-                "Certificates",
-                "Crypto", "CryptoExtras", "DataDirectory", "DurableLog", "EtcdJSON", "EtcdWire",
-                "FileAccess", "HTTP2", "IPAddresses", "JSONCoding", "KVCore", "Logging", "NIOCore",
-                "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore", "Release",
-                "Replica",
-                "SecureTransport", "ServiceProcess", "Settings", "SocketTransport", "TextDecoding",
-                "Validation", "WebUI", "YAMLParsing",
+                "ByteCoding", "CAsyncIO", "CCrypt", "CJemalloc", "CResolver", "CWebUI", "CZlib",
+                "Certificates", "Crypto", "CryptoExtras", "DataDirectory", "DurableLog", "EtcdJSON",
+                "EtcdWire", "FileAccess", "HTTP2", "IPAddresses", "JSONCoding", "KVCore", "Logging",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore",
+                "Release", "Replica", "SecureTransport", "ServiceProcess", "Settings",
+                "SocketTransport", "TextDecoding", "Validation", "YAMLParsing",
             ]),
 
         library(
@@ -174,12 +172,10 @@ let package = Package(
             "Sources/kvctl",
             [
                 "ArgumentParser", "ByteCoding", "CGuard", "ClientCommand", "ConfigDocuments",
-                "Crypto",
-                "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
+                "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "JSONCoding", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
                 "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
-                "SocketTransport",
-                "Validation",
+                "SocketTransport", "Validation",
             ]),
 
         library("Sources/Agent/GoTemplate", ["TextDecoding"]),
@@ -194,17 +190,16 @@ let package = Package(
             [
                 "Crypto", "EtcdMessages", "EtcdWire", "FileAccess", "GoTemplate", "HTTP2",
                 "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
-                "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "SecureTransport",
-                "Settings", "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
+                "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
+                "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
                 "TextDecoding", "YAMLParsing",
             ]),
         program(
             "Sources/kvagent",
             [
                 "AgentCore", "ArgumentParser", "AsyncHTTPClient", "ClientCommand", "FileAccess",
-                "IPAddresses", "KVClient",
-                "KVDiscovery", "KVRollouts", "LineDiff", "Logging", "NIOCore", "NIOPosix",
-                "Release", "ServiceProcess", "Settings",
+                "IPAddresses", "KVClient", "KVDiscovery", "KVRollouts", "LineDiff", "Logging",
+                "NIOCore", "NIOPosix", "Release", "ServiceProcess", "Settings",
             ]),
 
         library(
@@ -332,12 +327,12 @@ let package = Package(
         tests(
             "Tests/SystemTests",
             [
-                "Certificates", "Configuration", "ConfigurationTesting", "DataDirectory",
+                "CWebUI", "Certificates", "Configuration", "ConfigurationTesting", "DataDirectory",
                 "DurableLog", "EtcdMessages", "EtcdWire", "HTTP2", "IPAddresses", "InMemoryLogging",
                 "KVClient", "KVConfiguration", "KVCore", "KVDiscovery", "KVRollouts", "KVServer",
                 "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "ProcessSupport", "RaftCore",
                 "Replica", "ServiceLifecycle", "ServiceProcess", "SocketTransport", "SwiftProtobuf",
-                "TestSupport", "WebUI", "kvagent", "kvctl",
+                "TestSupport", "kvagent", "kvctl",
             ], exclude: ["Manual/Scenarios", "Python", "Released"]),
         tests(
             "Tests/kvctlTests",

@@ -205,7 +205,7 @@ struct DiagnosisTests {
     func twoClusters(isRestoredServing: Bool) throws {
         let live = try side(0xa, [0, 1], revision: 5)
         var restored = try side(0xb, [2], revision: 1_000_000_005)
-        if !isRestoredServing { restored.responders[0].answer.readFailure = "no leader" }
+        if !isRestoredServing { restored.responders[0].response.readFailure = "no leader" }
         for (own, other) in [(live, restored), (restored, live)] {
             #expect(ObservedCluster.preferred(of: [own, other])?.id == live.id)
             var cluster = Self.healthy
@@ -220,7 +220,7 @@ struct DiagnosisTests {
                 stops[0].condition.contains("This stops n3; to rejoin, move the data directory"))
             #expect(stops.dropFirst().allSatisfy { $0.condition.hasPrefix("only if") })
         }
-        restored.responders[0].answer.report.unfencedMembers = [
+        restored.responders[0].response.report.unfencedMembers = [
             .init(name: "n1", peerURL: "http://10.0.0.1:2380", reason: "unreachable")
         ]
         #expect(ObservedCluster.preferred(of: [live, restored])?.id == restored.id)

@@ -60,7 +60,7 @@ struct JSONWebTokens: TokenProvider {
         guard let text = Base64.decode(Array(part.utf8)) else { return nil }
         var members: [String: Value] = [:]
         var isTwice = false
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             var reader = JSONReader(text, maxDepth: maxDepth)
             try reader.readObject { reader, name throws(JSONReader.ParseError) in
                 let name = String(decoding: name, as: UTF8.self)

@@ -62,7 +62,7 @@ final class Gateway {
 
     private func serve(_ method: RPCMethod, _ request: HTTPRequest, _ exchange: HTTPExchange) {
         let (name, call) = call(method, exchange)
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             var messages = try name.messages(
                 inJSON: request.body, maxCount: method.isClientStreaming ? Self.maxMessages : 1)
             if messages.isEmpty {
@@ -86,7 +86,7 @@ final class Gateway {
     /// it.
     private func openSocket(_ method: RPCMethod, _ request: HTTPRequest, _ exchange: HTTPExchange) {
         let handshake: WebSocketHandshake
-        do throws(WebSocketHandshake.Refusal) {
+        do throws(WebSocketHandshake.Rejection) {
             handshake = try WebSocketHandshake(request.headers)
         } catch {
             let status = GRPCStatus(error.code, error.rawValue)
@@ -100,7 +100,7 @@ final class Gateway {
             let (name, call) = call(method, socket)
             guard call.open(metadata: metadata) else { return }
             socket.received = { text in
-                do throws(JSONReader.Fault) {
+                do throws(JSONReader.ParseError) {
                     let messages = try name.messages(inJSON: text, maxCount: Self.maxMessages)
                     for message in messages { call.receive(message, isLast: false) }
                 } catch {

@@ -238,7 +238,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let now = connections.now
         let unsent = context.channel.unsentBytes
         let isMoving =
-            unsent < unsentBytes || exchange != nil && (unsent == 0 || exchange!.isPatient)
+            unsent < unsentBytes || exchange != nil && (unsent == 0 || exchange!.allowsSlowClient)
         if isMoving { progressAt = now }
         unsentBytes = unsent
         if incoming != nil, now - progressAt > HTTPConnections.stallLimit {

@@ -29,11 +29,11 @@ final class HTTPExchange {
     var isSuperseded = false
     /// Whether a slow client is exempt from the stall timeout, because the sender applies
     /// backpressure.
-    var isPatient = false
+    var allowsSlowClient = false
     /// Whether to detect a disconnect immediately, instead of at the next write.
     var detectsDisconnect = false
     /// Called if the client disconnects before the response is complete.
-    var clientLeft: () -> Void = {}
+    var clientDisconnected: () -> Void = {}
     /// Called when `isWritable` becomes true again.
     var becameWritable: () -> Void = {}
 
@@ -171,7 +171,7 @@ final class HTTPExchange {
     func abandon() {
         guard !isFinished else { return }
         isFinished = true
-        clientLeft()
+        clientDisconnected()
     }
 
     private func write(_ part: HTTPServerResponsePart) {

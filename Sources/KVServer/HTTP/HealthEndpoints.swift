@@ -188,7 +188,7 @@ struct HealthEndpoints {
                 case .failure(let failure): done(failure.error.message)
                 }
             })
-        exchange.clientLeft = { [replica] in replica.cancel(call) }
+        exchange.clientDisconnected = { [replica] in replica.cancel(call) }
     }
 }
 

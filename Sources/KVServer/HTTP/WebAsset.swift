@@ -1,4 +1,4 @@
-import WebUI
+import CWebUI
 
 /// A file of the web UI.
 struct WebAsset {

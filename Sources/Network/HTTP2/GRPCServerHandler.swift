@@ -97,7 +97,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
 
     /// Applies backpressure by reading only while the socket is writable and reading is not paused.
     public func read(context: ChannelHandlerContext) {
-        if asksForBytes() { context.read() }
+        if shouldRead() { context.read() }
     }
 
     /// Resumes writing and reading when the socket becomes writable.
@@ -113,7 +113,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     }
 
     private func resumeReading(_ context: ChannelHandlerContext) {
-        if isReadDeferred, asksForBytes() { context.read() }
+        if isReadDeferred, shouldRead() { context.read() }
     }
 
     /// Closes the connection after a socket error.
@@ -163,7 +163,7 @@ public final class GRPCServerHandler<Service: GRPCService>: ChannelDuplexHandler
     }
 
     /// Returns whether to keep reading. If not, the handler later calls `read` on the pipeline.
-    package func asksForBytes() -> Bool {
+    package func shouldRead() -> Bool {
         isReadDeferred =
             !connection.core.engine.isWritable || connection.isReadingPaused || awaitsTurn
         return !isReadDeferred

@@ -63,7 +63,7 @@ extension Diagnosis {
         else { return [] }
         let hold: String =
             leader.response?.report.leaderHoldSeconds.map {
-                "; move-leader holds it for \($0) s more"
+                "; move-leader keeps it the leader for \($0) s more"
             }
             ?? ""
         return [

@@ -26,7 +26,7 @@ struct UndoCommand: AsyncParsableCommand {
     @Flag(help: "Print the diff without writing.")
     var dryRun = false
 
-    @Flag(name: .shortAndLong, help: "Do not ask on a terminal.")
+    @Flag(name: .shortAndLong, help: "Skip the confirmation prompt.")
     var yes = false
 
     @OptionGroup var change: ChangeOptions

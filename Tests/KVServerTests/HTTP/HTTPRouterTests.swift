@@ -114,7 +114,7 @@ struct HTTPRouterTests {
         let exchange = try #require(exchanges.first)
         var (isWritable, hasLeft) = (false, false)
         exchange.becameWritable = { isWritable = true }
-        exchange.clientLeft = { hasLeft = true }
+        exchange.clientDisconnected = { hasLeft = true }
         exchange.send(Array("one".utf8))
         exchange.flush()
         #expect(try readResponse().hasSuffix("3\r\none\r\n"))

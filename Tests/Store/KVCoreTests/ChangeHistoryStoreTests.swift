@@ -162,7 +162,9 @@ struct ChangeHistoryStoreTests {
         member.put("calm/2", "", because: "")
         #expect(try member.changeRecords("calm/2").map(\.previousRevision) == [0])
         let copy = Member(try decodeSnapshot(member.snapshot(), pieces: 100))
-        #expect(copy.store.extensionState.deletions == member.store.extensionState.deletions)
+        #expect(
+            copy.store.extensionState.history.deletions
+                == member.store.extensionState.history.deletions)
     }
 
     @Test("a removed record passes its value to the key's next record")
@@ -211,7 +213,7 @@ struct ChangeHistoryStoreTests {
             let error = Int64(10_000 - second) / 128
             #expect((exact...exact + error).contains(found), "\(second): \(found)")
         }
-        #expect(member.store.extensionState.times.marks.count <= TimeMarks.limit)
+        #expect(member.store.extensionState.history.times.marks.count <= TimeMarks.limit)
     }
 
     @Test("a temporarily wrong clock does not affect lookups of other times", arguments: [-1, 1])
@@ -268,7 +270,7 @@ struct ChangeHistoryStoreTests {
         let minute: UInt64 = 60_000
         let member = Member.withChangeHistory()
         for stamp in stamps { member.put("k", "", at: stamp * minute, because: "") }
-        let times = member.store.extensionState.times
+        let times = member.store.extensionState.history.times
         let found = (ambiguous + certain).filter {
             times.isAmbiguous(at: $0 * minute, now: 100 * minute)
         }

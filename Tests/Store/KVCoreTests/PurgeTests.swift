@@ -98,8 +98,8 @@ struct PurgeTests {
         member.enableAuth()
         member.addUser("alice", (.readWrite, "\0", "\0"))
         #expect(member.apply(.purge, purgeRequest("db"), by: "alice").error == .permissionDenied)
-        #expect(member.store.extensionState.changeHistory.count == 2)
+        #expect(member.store.extensionState.history.records.count == 2)
         #expect(member.apply(.purge, purgeRequest("db"), by: "root").error == nil)
-        #expect(member.store.extensionState.changeHistory.count == 1)
+        #expect(member.store.extensionState.history.records.count == 1)
     }
 }

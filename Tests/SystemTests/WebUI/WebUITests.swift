@@ -1,7 +1,7 @@
 import ProcessSupport
 import TestSupport
 import Foundation
-import WebUI
+import CWebUI
 import Testing
 
 /// The web UI, tested in Debian's Chromium.

@@ -109,12 +109,12 @@ struct Transcoding: Sendable {
     /// Decodes JSON from a client and compares the result with SwiftProtobuf's.
     static func check<Generated: Message & Equatable>(
         _ text: [UInt8], _ type: Generated.Type,
-        read: ([UInt8]) throws(JSONReader.Fault) -> [[UInt8]]
+        read: ([UInt8]) throws(JSONReader.ParseError) -> [[UInt8]]
     ) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         trace.note(Generated.protoMessageName)
         let message: [UInt8]
-        do throws(JSONReader.Fault) {
+        do throws(JSONReader.ParseError) {
             guard let first = try read(text).first else {
                 return Behaviour(isAccepted: true, trace)
             }

@@ -291,7 +291,7 @@ public struct Oracle {
         if error.isAuthError { counts.denials += 1 }
         if request.isWrite {
             guard let expectation = expectations[request.id] else {
-                // A write without an entry was rejected before its proposal, which only a few
+                // A write, but has no log entry was rejected before its proposal, which only a few
                 // reasons justify.
                 guard
                     request.isRejected(with: error, maxOperations: maxOperations)
@@ -300,7 +300,7 @@ public struct Oracle {
                         || error == SimulatedValidator.rejection
                 else {
                     throw Violation(
-                        "Oracle", "\(request.summary) was rejected with \(error) without an entry")
+                        "Oracle", "\(request.summary) was rejected with \(error), but has no log entry")
                 }
                 return
             }

@@ -88,10 +88,10 @@ extension Store {
     @inline(never)
     func evictsChangeRecords(moreThan limit: Int, _ entry: ArraySlice<UInt8>) -> Bool {
         let needed: UInt64 =
-            extensionState.changeHistory.byteCount + 2 * UInt64(entry.count) + Self.replacedBytes
+            extensionState.history.records.byteCount + 2 * UInt64(entry.count) + Self.replacedBytes
         let budget: UInt64 = versionRecord.quotaBytes / ChangeHistory.quotaDivisor
         return needed > budget && mayRecord(Envelope(redecoding: entry))
-            && extensionState.changeHistory.hasMore(than: limit, inOldestBytes: needed - budget)
+            && extensionState.history.records.hasMore(than: limit, inOldestBytes: needed - budget)
     }
 
     /// Returns whether the change history may record this entry. It is false for ordinary writes,
@@ -99,7 +99,7 @@ extension Store {
     private func mayRecord(_ envelope: Envelope) -> Bool {
         func isKept(_ range: KeyRange) -> Bool {
             range.isSingle
-                ? extensionState.retainedPrefixes.entry(for: range.start) != nil
+                ? extensionState.reservedKeys.retainedPrefixes.entry(for: range.start) != nil
                 : retainsAutomaticChanges
         }
         if envelope.hasReason { return true }

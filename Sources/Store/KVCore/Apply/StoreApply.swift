@@ -38,13 +38,13 @@ extension Store {
                 return nil
             }
             if revision > former {
-                if !extensionState.markedTimes.contains(envelope.time) {
+                if !extensionState.history.markedTimes.contains(envelope.time) {
                     markTime(of: envelope.time, over: former)
                 }
                 if extensionState.wantsAllChanges || envelope.hasReason {
                     processChanges(envelope.entry, since: former)
                 }
-                if extensionState.hasNewDeletions { noteDeletions(since: former) }
+                if extensionState.history.hasNewDeletions { noteDeletions(since: former) }
             }
             return ApplyResult(outcome: outcome, revision: revision)
         } catch {
@@ -105,8 +105,10 @@ extension Store {
         case .historyExpiry:
             guard supportsChangeHistory, body.count == 8 else { throw .malformedEntry }
             let through: Int64 = body.withUnsafeBytes { $0.integer(at: 0) }
-            if extensionState.changeHistory.hasMore(than: keyLimit, through: through) { return nil }
-            extensionState.changeHistory.expire(through: through)
+            if extensionState.history.records.hasMore(than: keyLimit, through: through) {
+                return nil
+            }
+            extensionState.history.records.expire(through: through)
             combine(kind, body)
             return .historyExpired
         case .purge:
@@ -180,7 +182,7 @@ extension Store {
             // cluster version 1 does not have it.
             if rules.clusterVersion > self.versionRecord.clusterVersion { rejectedBytes = 0 }
             if !supportsChangeHistory, revision > 1 {
-                extensionState.deletions = PrefixDeletions(since: revision)
+                extensionState.history.deletions = PrefixDeletions(since: revision)
             }
             self.versionRecord = ClusterVersionRecord(
                 clusterVersion: max(self.versionRecord.clusterVersion, rules.clusterVersion),
@@ -384,7 +386,7 @@ extension Store {
     /// Detaches a key from its lease, and returns its tombstone.
     private mutating func tombstone(for old: VersionStorage) -> VersionStorage {
         if old.lease != 0 { leasedKeys.remove(positionOf: old) }
-        extensionState.hasNewDeletions = true
+        extensionState.history.hasNewDeletions = true
         return old.withKey { [openRevision, pendingChanges] key in
             VersionStorage.make(
                 createRevision: 0, modRevision: openRevision, version: 0, lease: 0,

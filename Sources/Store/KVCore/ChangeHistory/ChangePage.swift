@@ -35,7 +35,7 @@ extension Store {
         var limits = limits
         if request.limit > 0 { limits.changes = min(limits.changes, Int(request.limit)) }
         var scan = ChangeScan(
-            changeHistory: extensionState.changeHistory, keys: keys, limits: limits)
+            changeHistory: extensionState.history.records, keys: keys, limits: limits)
         let isContinued = (1...revision).contains(request.revision)
         scan.run(
             from: isContinued ? request.revision : revision, isContinued ? request.fromKey : [])

@@ -54,7 +54,7 @@ extension Store {
         WireWriter.appendInt64(4, changeHistoryStart, to: &out)
         if request.time > 0 {
             // Released clients treat -1, like 0, as unknown.
-            let isAmbiguous = extensionState.times.isAmbiguous(at: request.time, now: now)
+            let isAmbiguous = extensionState.history.times.isAmbiguous(at: request.time, now: now)
             WireWriter.appendInt64(
                 5, isAmbiguous ? -1 : revision(at: request.time, now: now), to: &out)
         }

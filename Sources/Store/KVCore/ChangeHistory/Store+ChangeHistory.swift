@@ -12,10 +12,12 @@ extension Store {
     }
 
     /// Whether automatic changes are retained too, for some key prefixes.
-    public var retainsAutomaticChanges: Bool { !extensionState.retainedPrefixes.isEmpty }
+    public var retainsAutomaticChanges: Bool {
+        !extensionState.reservedKeys.retainedPrefixes.isEmpty
+    }
 
     /// The size of the change history, which is not charged to the quota.
-    public var changeHistoryBytes: UInt64 { extensionState.changeHistory.byteCount }
+    public var changeHistoryBytes: UInt64 { extensionState.history.records.byteCount }
 
     // MARK: - Recording
 
@@ -23,7 +25,7 @@ extension Store {
     @inline(never)
     mutating func markTime(of time: UInt64, over revision: Int64) {
         guard supportsChangeHistory else { return }
-        extensionState.times.add(TimeMarks.Mark(time: time, revision: revision))
+        extensionState.history.times.add(TimeMarks.Mark(time: time, revision: revision))
     }
 
     /// Returns the store's revision at a time in milliseconds since 1970, or 0 if it is no longer
@@ -33,20 +35,20 @@ extension Store {
     func revision(at time: UInt64, now: UInt64) -> Int64 {
         // Recorded changes have their own timestamps, which may be more precise than the time
         // marks.
-        extensionState.times.revisions(at: time, newest: revision, now: now)
-            .map { extensionState.changeHistory.revision(at: time, within: $0) } ?? 0
+        extensionState.history.times.revisions(at: time, newest: revision, now: now)
+            .map { extensionState.history.records.revision(at: time, within: $0) } ?? 0
     }
 
     /// Updates the reserved key cache, the unconfirmed changes and the change history for the keys
     /// that an entry changed after `revision`.
     @inline(never)
     mutating func processChanges(_ entry: ArraySlice<UInt8>, since revision: Int64) {
-        if extensionState.isOutdated { readReservedKeys() }
+        if extensionState.reservedKeys.isOutdated { readReservedKeys() }
         guard supportsChangeHistory else { return }
         noteOvertakenChanges(since: revision)
         let envelope = Envelope(redecoding: entry)
         let isManual = envelope.hasReason
-        guard isManual || !extensionState.retainedPrefixes.isEmpty else { return }
+        guard isManual || !extensionState.reservedKeys.retainedPrefixes.isEmpty else { return }
         var note = ChangeNote(of: envelope)
         note.isAutomatic = !isManual && marksAutomaticChanges
         recordChanges(since: revision, isManual: isManual, note)
@@ -60,17 +62,17 @@ extension Store {
     /// Tracks the deletions after `revision` that the change history has not recorded.
     @inline(never)
     mutating func noteDeletions(since revision: Int64) {
-        extensionState.hasNewDeletions = false
+        extensionState.history.hasNewDeletions = false
         guard supportsChangeHistory else { return }
-        let hasRecords = extensionState.changeHistory.first(from: revision + 1) != nil
+        let hasRecords = extensionState.history.records.first(from: revision + 1) != nil
         for number in history.firstNumber(atOrAfter: revision + 1)..<history.end {
             let version = history[number].version
             guard version.isTombstone,
                 !hasRecords
-                    || extensionState.changeHistory.newest(of: version)?.modRevision
+                    || extensionState.history.records.newest(of: version)?.modRevision
                         != version.modRevision
             else { continue }
-            version.withKey { extensionState.deletions.note($0, at: version.modRevision) }
+            version.withKey { extensionState.history.deletions.note($0, at: version.modRevision) }
         }
     }
 
@@ -90,14 +92,15 @@ extension Store {
         if !fitsBudget { Bound.keptBytes.reached() }
         for number in numbers {
             let version = history[number].version
-            let limit = extensionState.retainedPrefixes.entry(for: version.withKey { [UInt8]($0) })?
+            let limit = extensionState.reservedKeys.retainedPrefixes.entry(
+                for: version.withKey { [UInt8]($0) })?
                 .value
             guard isManual || limit != nil else { continue }
             recordChange(version, note, withReplaced: fitsBudget)
-            extensionState.changeHistory.trim(
+            extensionState.history.records.trim(
                 recordsOf: version, to: max(limit ?? 0, limits.retainedVersions))
         }
-        extensionState.changeHistory.trim(toBytes: budget)
+        extensionState.history.records.trim(toBytes: budget)
     }
 
     /// Records a change that was just made, with the value that it replaced so that it can be
@@ -105,7 +108,7 @@ extension Store {
     private mutating func recordChange(
         _ version: VersionStorage, _ note: ChangeNote, withReplaced fitsBudget: Bool
     ) {
-        let newest = extensionState.changeHistory.newest(of: version)
+        let newest = extensionState.history.records.newest(of: version)
         // A change that a last will made has already been recorded.
         guard newest?.modRevision != version.modRevision else { return }
         // Ignore a compacted tombstone: whether it is still in memory depends on this member's
@@ -119,7 +122,7 @@ extension Store {
         } else {
             // For a key deleted before the last compaction, the prefix's last deletion is the only
             // trace.
-            let gone = version.withKey { extensionState.deletions.last(near: $0) }
+            let gone = version.withKey { extensionState.history.deletions.last(near: $0) }
             previous = max(newest?.modRevision ?? 0, min(gone, compactedRevision), 0)
         }
         var before: VersionStorage?
@@ -131,7 +134,7 @@ extension Store {
         let record = ChangeRecord.record(
             of: version,
             ChangeRecord.Content(previousRevision: previous, before: before, note: note))
-        extensionState.changeHistory.add(record)
+        extensionState.history.records.add(record)
         hasher.combine(record)
     }
 
@@ -151,7 +154,7 @@ extension Store {
                 }[...]
         }
         var (changes, bytes, more) = ([ChangeRecord](), 0, false)
-        extensionState.changeHistory.byKey.reader.scan(range) { record in
+        extensionState.history.records.byKey.reader.scan(range) { record in
             if let filter, filter.hides(key: ChangeRecord(record).key) { return true }
             guard changes.count < limit, bytes < maximumBytes else {
                 more = true
@@ -165,7 +168,7 @@ extension Store {
     }
 
     /// The revision before which changes may have been removed from the change history.
-    public var changeHistoryStart: Int64 { extensionState.changeHistory.startRevision }
+    public var changeHistoryStart: Int64 { extensionState.history.records.startRevision }
 
     /// Returns the newest revision whose retained changes are older than `time`, or nil if there is
     /// none.
@@ -176,7 +179,7 @@ extension Store {
     public func expiredRevision(
         before time: UInt64, now: UInt64, atOnce milliseconds: UInt64
     ) -> Int64? {
-        guard let oldest = extensionState.changeHistory.first(from: 0) else { return nil }
+        guard let oldest = extensionState.history.records.first(from: 0) else { return nil }
         let newest = revision(at: time, now: now)
         guard oldest.modRevision <= newest else { return nil }
         let next = ChangeRecord(oldest).note.time.addingReportingOverflow(milliseconds)

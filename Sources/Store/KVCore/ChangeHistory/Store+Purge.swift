@@ -30,15 +30,15 @@ extension Store {
     }
 
     private mutating func purge(_ key: ArraySlice<UInt8>) -> Int {
-        let records = extensionState.changeHistory.removeAll(ofKey: key)
+        let records = extensionState.history.records.removeAll(ofKey: key)
         let changes = records.map(ChangeRecord.init)
         var count = changes.count { !$0.isDeletion } + changes.count { $0.before != nil }
         // Without this trace, a rollback would conclude that the key had never existed.
         if let deletion = changes.first(where: \.isDeletion) {
             key.withUnsafeBytes { key in
                 let revision = max(
-                    extensionState.deletions.last(near: key), deletion.numbers.modRevision)
-                extensionState.deletions.note(key, at: revision)
+                    extensionState.history.deletions.last(near: key), deletion.numbers.modRevision)
+                extensionState.history.deletions.note(key, at: revision)
             }
         }
         // The record of the current value reveals nothing that a read does not, and names its
@@ -49,7 +49,7 @@ extension Store {
             let content = ChangeRecord.Content(
                 previousRevision: newest.previousRevision == 0 ? 0 : ChangeRecord.unknownRevision,
                 before: nil, note: newest.note)
-            extensionState.changeHistory.add(ChangeRecord.record(of: version, content))
+            extensionState.history.records.add(ChangeRecord.record(of: version, content))
             count -= 1
         }
         return count

@@ -104,9 +104,11 @@ extension Store {
             authBox: authBox, raisedAlarms: raisedAlarms, rejectedBytes: rejectedBytes,
             stateHash: stateHash,
             extensionState: ExtensionStateView(
-                changeHistory: extensionState.changeHistory.takeView(), wills: extensionState.wills,
-                times: extensionState.times,
-                deletions: extensionState.deletions, ruleDeletion: extensionState.ruleDeletion),
+                changeHistory: extensionState.history.records.takeView(),
+                wills: extensionState.wills,
+                times: extensionState.history.times,
+                deletions: extensionState.history.deletions,
+                ruleDeletion: extensionState.reservedKeys.ruleDeletion),
             tree: tree.takeView(), leases: leases, membership: membership,
             lifetime: ViewLifetime(floor))
     }

@@ -31,13 +31,14 @@ extension Store {
     /// A token that changes when a rule or retention setting changes, or the store is replaced.
     public var reservedKeysState: ReservedKeysState {
         ReservedKeysState(
-            store: ObjectIdentifier(extensionState), readCount: extensionState.readCount)
+            store: ObjectIdentifier(extensionState),
+            readCount: extensionState.reservedKeys.readCount)
     }
 
     /// Reloads the cached retention settings and validation rule revisions.
     mutating func readReservedKeys() {
-        extensionState.isOutdated = false
-        extensionState.readCount += 1
+        extensionState.reservedKeys.isOutdated = false
+        extensionState.reservedKeys.readCount += 1
         guard supportsChangeHistory else { return }
         var kept: [(prefix: [UInt8], value: Int)] = []
         visit(below: ReservedKeys.history) { prefix, version in
@@ -55,12 +56,15 @@ extension Store {
         var rules: [(prefix: [UInt8], value: Int64)] = []
         visit(below: ReservedKeys.rules) { rules.append(($0, $1.modRevision)) }
         let prefixes = Set(rules.map(\.prefix))
-        if extensionState.ruleRevisions.entries.contains(where: { !prefixes.contains($0.prefix) }) {
-            extensionState.ruleDeletion = revision
+        if extensionState.reservedKeys.ruleRevisions.entries.contains(where: {
+            !prefixes.contains($0.prefix)
+        }) {
+            extensionState.reservedKeys.ruleDeletion = revision
         }
-        (extensionState.retainedPrefixes, extensionState.ruleRevisions) = (
-            PrefixMap(kept), PrefixMap(rules)
-        )
+        (extensionState.reservedKeys.retainedPrefixes, extensionState.reservedKeys.ruleRevisions) =
+            (
+                PrefixMap(kept), PrefixMap(rules)
+            )
     }
 
     private func visit(below start: [UInt8], _ visit: ([UInt8], VersionStorage) -> Void) {
@@ -75,7 +79,8 @@ extension Store {
     /// Returns the unparsed validation rules.
     public func storedValidationRules() -> StoredValidationRules {
         var stored = StoredValidationRules(
-            revision: extensionState.ruleDeletion, allowsExtendedRules: allowsExtendedRules)
+            revision: extensionState.reservedKeys.ruleDeletion,
+            allowsExtendedRules: allowsExtendedRules)
         guard supportsChangeHistory else { return stored }
         visit(below: ReservedKeys.rules) { prefix, version in
             stored.rules.append((prefix, version.withValue { [UInt8]($0) }))
@@ -120,7 +125,7 @@ extension Store {
         knownAt revision: Int64, _ request: PutRequest
     ) throws(EtcdError) {
         guard !request.ignoreValue, let change = lastRuleChange(for: request.key),
-            max(change, extensionState.ruleDeletion) > revision
+            max(change, extensionState.reservedKeys.ruleDeletion) > revision
         else { return }
         throw .ruleChanged(for: request.key)
     }
@@ -129,9 +134,9 @@ extension Store {
     /// is none.
     private func lastRuleChange(for key: ArraySlice<UInt8>) -> Int64? {
         guard allowsExtendedRules else {
-            return extensionState.ruleRevisions.entry(for: key)?.value
+            return extensionState.reservedKeys.ruleRevisions.entry(for: key)?.value
         }
         // The longest prefix may hold another key's exact rule, and apply does not read rules.
-        return extensionState.ruleRevisions.entries(for: key).lazy.map(\.value).max()
+        return extensionState.reservedKeys.ruleRevisions.entries(for: key).lazy.map(\.value).max()
     }
 }

@@ -236,9 +236,11 @@ struct LoadedExtensionState {
     }
 
     func install(in extensionState: ExtensionState) {
-        (extensionState.changeHistory, extensionState.wills, extensionState.times) = (
+        (extensionState.history.records, extensionState.wills, extensionState.history.times) = (
             changeHistory, wills, times
         )
-        (extensionState.deletions, extensionState.ruleDeletion) = (deletions, ruleDeletion)
+        (extensionState.history.deletions, extensionState.reservedKeys.ruleDeletion) = (
+            deletions, ruleDeletion
+        )
     }
 }
