@@ -1,5 +1,5 @@
-// Counts allocations by interposing on glibc's allocator. The dynamic linker also resolves the calls
-// of shared libraries to these definitions.
+// Counts allocations by interposing on glibc's allocator. The dynamic linker also resolves the
+// calls of shared libraries to these definitions.
 
 #include "callocations.h"
 

@@ -302,7 +302,7 @@ static void closed(int descriptor) {
     connections[descriptor] = NULL;
 }
 
-// `kept` receives each request's body, which stands for the put's log entry.
+// `kept` receives each request's body, which represents the put's log entry.
 static void received(int descriptor, void kept(const void *, size_t)) {
     struct Connection *connection = connections[descriptor];
     ssize_t more = read(

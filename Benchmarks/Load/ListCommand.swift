@@ -98,7 +98,7 @@ private final class ListLoad: Load {
     }
 }
 
-/// What a list needs of a `RangeResponse`, read in place.
+/// The fields of a `RangeResponse` that paging needs, read in place.
 private struct Page {
     var revision: Int64 = 0
     var keyCount: Int64 = 0

@@ -18,7 +18,7 @@ struct Latencies {
         let maximumMicroseconds: Int
     }
 
-    /// Nil if there are none. The percentiles are nearest ranks.
+    /// The statistics, with nearest-rank percentiles; nil if no latency was recorded.
     var summary: Summary? {
         guard !microseconds.isEmpty else { return nil }
         let sorted = microseconds.sorted()

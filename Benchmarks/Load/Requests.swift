@@ -13,9 +13,9 @@ enum Work: String, ExpressibleByArgument, CaseIterable {
     case keepAlive = "keep-alive"
     /// A put that succeeds only if the key has the expected version, as Kubernetes writes.
     case compareAndPut = "compare-and-put"
-    /// The first 500 keys of all.
+    /// A range request for the first 500 keys.
     case page
-    /// The number of all keys.
+    /// A range request that counts all keys.
     case count
 
     /// The gRPC method's path.

@@ -4,8 +4,8 @@
 // `tree`, `edit`, `import`, `export`, `history` and `doctor`.
 //
 // Guarantees. Data goes to stdout and everything else to stderr. The exit codes are listed in the
-// help. No write is sent twice: if its outcome is unknown, kvctl says so and exits with 3. Values
-// are bytes and are printed unchanged, except with `--hex` or in a table.
+// help. No write is sent twice: if its outcome is unknown, kvctl reports that and exits with 3.
+// Values are bytes and are printed unchanged, except with `--hex` or in a table.
 //
 // Each directory holds one family of commands. `Input/` parses arguments and `Output/` formats
 // responses. This module does not import the full Foundation, because scripts start kvctl often.

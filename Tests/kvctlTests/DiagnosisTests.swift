@@ -200,7 +200,7 @@ struct DiagnosisTests {
     }
 
     @Test(
-        "a quorum or a fence decides between two clusters, and a revision does not",
+        "doctor chooses between two clusters by quorum or fence, not by revision",
         arguments: [true, false])
     func twoClusters(isRestoredServing: Bool) throws {
         let live = try side(0xa, [0, 1], revision: 5)

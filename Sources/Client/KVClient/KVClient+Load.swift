@@ -9,7 +9,8 @@ extension KVClient {
     public func statusWithClients(
         at endpoint: Int
     ) async throws(KVClientError) -> Etcd.StatusResponse {
-        // etcd's message lacks the field, so it is decoded into `unknownFields` and sent from there.
+        // etcd's message lacks the field, so it is decoded into `unknownFields` and sent from
+        // there.
         guard
             let request: Etcdserverpb_StatusRequest = try? Etcdserverpb_StatusRequest(
                 serializedBytes: MemberDetails.requestWithClients)

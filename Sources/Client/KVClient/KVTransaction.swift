@@ -157,7 +157,7 @@ extension KVTransaction {
         }
     }
 
-    /// What one operation returned.
+    /// The result of one operation of a transaction.
     public enum OperationResult: Equatable, Sendable {
         case get([Etcd.KeyValue])
         case put
@@ -165,7 +165,7 @@ extension KVTransaction {
         case transaction(Outcome)
     }
 
-    /// What a transaction returned.
+    /// The result of a transaction.
     public struct Outcome: Equatable, Sendable {
         /// Whether all conditions held.
         public let succeeded: Bool

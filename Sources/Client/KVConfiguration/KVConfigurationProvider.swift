@@ -223,7 +223,7 @@ extension KVConfigurationProvider: ConfigProvider {
             providerName: providerName, prefix: prefix, secrets: SecretNames(options.secrets),
             expandsDocuments: options.expandsDocuments)
         guard !options.expandsDocuments else {
-            // The names of the files cannot be derived from the setting.
+            // Any configuration file under the prefix may define the setting, so read all keys.
             let pairs =
                 if let instance = options.subscriber {
                     try await client.range(.prefix(prefix), as: instance).kvs

@@ -6,7 +6,7 @@ package struct OverrideTable: Sendable {
     private static let maxReasonBytes: Int = 1_024
 
     private let keys: InstanceKeys
-    /// By service, then by instance ID. No entry is empty.
+    /// The overrides by service, then by instance ID. No entry is empty.
     package private(set) var services: [String: [String: InstanceOverride]] = [:]
 
     /// Creates an empty table.

@@ -3,11 +3,13 @@ import KVClient
 
 /// One-time reads of what a subscriber sees. They report nothing to the cluster.
 extension KVClient {
-    /// The staged values that a subscriber receives for a range, under their target keys and sorted.
+    /// The staged values that a subscriber receives for a range, under their target keys and
+    /// sorted.
     ///
     /// - Parameters:
     ///   - revision: 0 for the latest.
-    ///   - rolloutsDenied: called if the client may not read rollouts, and so sees no staged values.
+    ///   - rolloutsDenied: called if the client may not read rollouts, and so sees no staged
+    ///     values.
     /// - Returns: also the revision at which to read the stable values.
     package func stagedValues(
         in keys: KeyRange, as subscriber: Subscriber, revision: Int64,

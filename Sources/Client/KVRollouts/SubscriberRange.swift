@@ -66,7 +66,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
             case (.stable, .success(.changes(let events, let revision))):
                 view.applyStable(events, revision: revision)
             case (.rollouts, .success(.state(let pairs, _))):
-                // A known rollout may have ended in the meantime.
+                // A known rollout may have ended before this state was read.
                 needsReading = needsReading || view.hasRollouts
                 view.replaceRollouts(with: pairs)
                 hasRollouts = true

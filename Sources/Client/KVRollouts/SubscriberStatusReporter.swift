@@ -106,8 +106,8 @@ public actor SubscriberStatusReporter {
 
     /// Records a delivery to the subscriber.
     ///
-    /// - Parameter isNews: whether any value changed. If not, the subscriber has already applied
-    ///   these values.
+    /// - Parameter hasChanges: whether any value changed. If not, the subscriber has already
+    ///   applied these values.
     func recordDelivery(_ revision: Int64, rollouts: Set<DeliveredRollout>, hasChanges: Bool) async
     {
         let isElsewhere = deliveries.last.map { $0.rollouts != rollouts } ?? false

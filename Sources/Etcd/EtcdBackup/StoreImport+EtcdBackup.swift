@@ -21,7 +21,8 @@ extension StoreImport {
         }
     }
 
-    /// Adds users and roles, and detaches keys from missing leases. Returns the number of such keys.
+    /// Adds users and roles, and detaches keys from missing leases. Returns the number of such
+    /// keys.
     package mutating func finishEtcdBackup(
         _ summary: EtcdBackupSummary, includingUsers: Bool
     ) throws(RestorationError) -> Int {

@@ -33,7 +33,7 @@ final class HeldPorts: @unchecked Sendable {
         }
     }
 
-    /// Listens for join requests and responds with `answer`. Other empty members may be waiting for
+    /// Listens for join requests and sends `response`. Other empty members may be waiting for
     /// this response, as this member waits for theirs.
     func respond(
         on endpoints: [Endpoint], _ response: PeerJoin.Response, security: ConnectionSecurity,

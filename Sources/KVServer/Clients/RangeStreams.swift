@@ -141,7 +141,8 @@ final class RangeStreams {
         if let outlet = open[request]?.outlet { open[request]?.outlet = refreshed(at: outlet) }
     }
 
-    /// Returns the outlet with its current backlog. A smaller backlog counts as progress at `now`.
+    /// Returns the outlet with its current count of unsent bytes. A decrease is recorded as
+    /// progress at `now`.
     private func refreshed(at before: Outlet, _ now: NIODeadline? = nil) -> Outlet {
         var outlet = before
         outlet.unsentBytes = outlet.connection.unsentBytes(outlet.stream)

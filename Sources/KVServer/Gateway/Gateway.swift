@@ -6,8 +6,8 @@ import NIOHTTP1
 
 /// Serves the API as JSON over HTTP/1.1, for clients without gRPC. `EtcdJSON` defines the format.
 ///
-/// Each request goes to `EtcdService` as if it had arrived over gRPC, and a `GatewayRequest` converts
-/// the responses to JSON.
+/// Each request goes to `EtcdService` as if it had arrived over gRPC, and a `GatewayRequest`
+/// converts the responses to JSON.
 final class Gateway {
     /// `/v3beta/` is etcd 3.3's prefix, which later versions still accept.
     private static let prefixes = ["/v3/", "/v3beta/"]

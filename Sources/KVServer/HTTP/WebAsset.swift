@@ -16,7 +16,8 @@ struct WebAsset {
         }
     }
 
-    /// A copy of the content. The program's pages that hold it stay on disk until the first request.
+    /// A copy of the content. The program's pages that hold it stay on disk until the first
+    /// request.
     var bytes: [UInt8] { Array(content) }
 
     /// The media type.

@@ -7,7 +7,7 @@ import Replica
 import Synchronization
 
 /// Validates values and compiles rules on a `FairWorker`: a few hundred bytes of YAML can take half
-/// a second. The event loop knows only which prefixes have a rule.
+/// a second. The event loop holds only the prefixes that have a rule.
 ///
 /// `@unchecked Sendable`: the worker's thread uses only `stored` and `logger`.
 final class ValueValidator: @unchecked Sendable {

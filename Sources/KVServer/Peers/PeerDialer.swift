@@ -30,7 +30,7 @@ final class PeerDialer: @unchecked Sendable {
 
     /// Connects to a peer. Call this on the loop; the callbacks receive the frames there.
     ///
-    /// - Parameter patience: How long sent bytes may stay unacknowledged by the peer's kernel,
+    /// - Parameter ackTimeout: How long sent bytes may stay unacknowledged by the peer's kernel,
     ///   which detects a peer that has vanished. The timeout also applies while the peer's receive
     ///   buffer is full, so the peer must be able to drain it within this time.
     func connect(

@@ -11,7 +11,8 @@ extension ServerConfiguration {
     static let largestRequestBytes: Int64 = 10 << 20
     /// One hour. A larger value almost certainly has the wrong unit.
     private static let maxElectionTimeout: Int64 = 3_600_000
-    /// The slow request threshold must stay below the 18 minutes that `UnaryRequestTag` can measure.
+    /// The slow request threshold must stay below the 18 minutes that `UnaryRequestTag` can
+    /// measure.
     private static let maxSlowRequestThreshold = Duration.seconds(601)
 
     /// Builds the configuration and checks that the settings are consistent.

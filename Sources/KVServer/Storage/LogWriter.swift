@@ -13,7 +13,8 @@ import SocketTransport
 ///
 /// The loop must not wait for the disk, so a thread takes the writes that the kernel cannot start
 /// immediately, and all writes where asynchronous I/O is unavailable. The thread also updates the
-/// file's modification time (`ModificationTimeUpdater`) for the next batch while the current one is in progress.
+/// file's modification time (`ModificationTimeUpdater`) for the next batch while the current one is
+/// in progress.
 ///
 /// `@unchecked Sendable`: used on its loop only. The thread retains it only to hop back to the
 /// loop.

@@ -54,7 +54,7 @@ extension Engine {
     }
 
     /// Returns the payload's range without padding (sections 6.1 and 6.2).
-    @inline(__always)  // A call would copy the engine, which is 700 bytes, for each frame.
+    @inline(__always)  // A function call would copy the 700-byte engine for each frame.
     private func unpadded(
         _ frame: FrameReader.Frame
     ) throws(HTTP2ConnectionError) -> Range<Int> {

@@ -1,4 +1,4 @@
-/// A token bucket that limits how often a peer may do something.
+/// A token bucket that limits the rate of one kind of action by a peer.
 struct FloodGuard {
     private let burst: Int
     private let perSecond: Int

@@ -62,7 +62,7 @@ final class GRPCClientHandler: ChannelDuplexHandler {
 
     private static let keepalivePing: UInt64 = 0x6b65_6570_616c_6976
 
-    /// - Parameter answered: Completed by the server's first SETTINGS, or failed when the
+    /// - Parameter ready: Completed by the server's first SETTINGS, or failed when the
     ///   connection ends.
     init(configuration: GRPCClientConfiguration, ready: EventLoopPromise<Void>) {
         self.configuration = configuration

@@ -47,7 +47,7 @@ package final class SocketConnector: @unchecked Sendable {
     /// - Parameters:
     ///   - host: An IP address or a host name.
     ///   - timeout: The connection timeout for each address.
-    ///   - patience: How long sent bytes may stay unacknowledged before the kernel closes the
+    ///   - ackTimeout: How long sent bytes may stay unacknowledged before the kernel closes the
     ///     connection (`TCP_USER_TIMEOUT`).
     ///   - addHandlers: Initializes the channel before it becomes active.
     /// - Returns: A future for the channel, which fails with a `ConnectError`.

@@ -26,7 +26,7 @@ package final class SocketListener: EventSource, @unchecked Sendable {
     ///   - backlog: The length of the kernel's accept queue. Nil only binds the address, so
     ///     connections are refused.
     ///   - addHandlers: Initializes each connection's channel before it becomes active.
-    ///   - turnsAway: Returns whether to close the connection with this descriptor immediately.
+    ///   - rejects: Returns whether to close the connection with this descriptor immediately.
     ///   - paused: Called when accepting pauses for a second because the process or the machine is
     ///     out of descriptors or memory.
     /// - Throws: `IOError` if the address cannot be bound.
@@ -84,7 +84,7 @@ package final class SocketListener: EventSource, @unchecked Sendable {
             }
             _ = fcntl(accepted, F_SETFL, O_NONBLOCK)
             _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
-            // A channel that fails to start is closed, which is enough notice for its client.
+            // A channel that fails to start is closed, so its client detects the failure.
             try? SocketChannel(descriptor: accepted, loop: loop).start(addHandlers)
         }
     }

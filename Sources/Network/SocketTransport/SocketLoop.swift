@@ -179,7 +179,7 @@ package final class SocketLoop: EventLoop, @unchecked Sendable {
 
     /// Calls `epoll_wait` and returns the number of ready descriptors.
     ///
-    /// - Parameter patience: The timeout in milliseconds; -1 waits indefinitely.
+    /// - Parameter timeout: The timeout in milliseconds; -1 waits indefinitely.
     private func pollEvents(into ready: UnsafeMutablePointer<epoll_event>, timeout: Int32) -> Int {
         let count = epoll_wait(poll, ready, Int32(Self.maxEventsPerPoll), timeout)
         precondition(count >= 0 || errno == EINTR, "epoll_wait: errno \(errno)")

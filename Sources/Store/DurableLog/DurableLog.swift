@@ -130,8 +130,8 @@ public struct DurableLog: ~Copyable {
     /// The error that prevented allocating another segment on a full disk, or nil if a segment is
     /// ready or can be allocated. While it is set, only the rest of the active segment is writable.
     public private(set) var allocationError: DiskError?
-    /// Whether `allocationError` is set. It matches the case, because comparing an error with nil copies
-    /// it.
+    /// Whether `allocationError` is set. It matches the case, because comparing an error with nil
+    /// copies it.
     public var isDiskFull: Bool { if case .some = allocationError { true } else { false } }
     /// Whether to retry allocating a segment although the last attempt found the disk full.
     private var shouldRetryAllocation = false
@@ -347,8 +347,8 @@ public struct DurableLog: ~Copyable {
 
     // MARK: - Full disk
 
-    /// Retries allocating a segment. Call this periodically during a `allocationError`, because the log
-    /// cannot otherwise detect that an operator has freed disk space.
+    /// Retries allocating a segment. Call this periodically while `allocationError` is set, because
+    /// the log cannot otherwise detect that an operator has freed disk space.
     public mutating func retryAllocation() { shouldRetryAllocation = isDiskFull }
 
     /// Whether the log retains segments before the active one, which a snapshot would release.

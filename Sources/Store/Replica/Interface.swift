@@ -164,7 +164,7 @@ public enum ReplicaEvent: Sendable {
 
 /// A successful response to a request.
 public struct ClientResponse: Sendable {
-    /// What a request waited for, besides its turn.
+    /// The consensus step that a request waited for, apart from scheduling.
     public enum Wait: Sendable {
         /// The request did not wait.
         case none
@@ -178,7 +178,7 @@ public struct ClientResponse: Sendable {
     public let request: RequestID
     /// The encoded response message.
     public let message: [UInt8]
-    /// What the request waited for.
+    /// The consensus step that the request waited for.
     public let wait: Wait
 }
 

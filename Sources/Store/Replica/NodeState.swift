@@ -55,7 +55,7 @@ struct NodeState: ~Copyable {
     private var responses: [ClientResponse] = []
     /// Batched like `responses`.
     var audited: [AuditedEntry] = []
-    /// What the requests that are now being served have waited for.
+    /// The consensus step that the requests now being served have waited for.
     var wait = ClientResponse.Wait.none
     /// Entries to be forwarded at the end of this event.
     var forwards: [[UInt8]] = []

@@ -38,7 +38,7 @@ public struct InvalidRuleError: Error, Sendable, Hashable, CustomStringConvertib
     public var description: String { "\(position): \(reason)" }
 }
 
-/// An error at a byte offset. Code that has the whole text converts it to a `ValueFault` or
+/// An error at a byte offset. Code that has the whole text converts it to an `InvalidValueError` or
 /// `InvalidRuleError` with a line and column.
 struct ValidationError: Error {
     var reason: String

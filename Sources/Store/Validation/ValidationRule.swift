@@ -4,8 +4,8 @@
 // - A rejected value comes with the position and the reason, worded for the value's author.
 // - A rule that cannot be enforced exactly is rejected: the error names any unsupported JSON Schema
 //   keyword that would affect which values are accepted.
-// - Validation terminates for any rule and value, within the limits of `ValidationLimits`. It counts
-//   steps instead of time, so all members of a cluster reach the same result.
+// - Validation terminates for any rule and value, within the limits of `ValidationLimits`. It
+//   counts steps instead of time, so all members of a cluster reach the same result.
 // - The module uses no I/O and no clock.
 //
 // Limitations

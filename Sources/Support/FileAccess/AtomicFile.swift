@@ -119,7 +119,7 @@ package final class AtomicFile {
 
     private func syncDirectory() throws(FileError) {
         let directory = open(FileDestination.directory(of: path).cPath, O_RDONLY | O_CLOEXEC)
-        guard directory >= 0 else { return }  // It may be writable but not readable.
+        guard directory >= 0 else { return }  // The directory may be writable but not readable.
         defer { close(directory) }
         // EINVAL: this file system cannot sync directories.
         guard fsync(directory) == 0 || errno == EINVAL else {

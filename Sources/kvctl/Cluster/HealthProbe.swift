@@ -132,7 +132,7 @@ struct HealthProbe: Sendable {
 }
 
 extension Etcdserverpb_AlarmType {
-    /// As etcdctl prints it.
+    /// The alarm's name, as etcdctl prints it.
     var name: String {
         switch self {
         case .none: "NONE"

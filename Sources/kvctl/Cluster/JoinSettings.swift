@@ -16,7 +16,7 @@ struct JoinSettings {
         peerURLs = response.member.peerUrls.joined(separator: ",")
     }
 
-    /// As etcdctl prints them.
+    /// The environment variables for joining, as etcdctl prints them.
     var variables: [String] {
         [
             "ETCD_NAME=\"\(name)\"", "ETCD_INITIAL_CLUSTER=\"\(initialCluster)\"",

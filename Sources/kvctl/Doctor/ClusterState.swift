@@ -62,7 +62,7 @@ struct MemberResponse: Sendable {
 
 /// A member's clock, compared with the local one.
 struct ClockReading: Equatable, Sendable {
-    /// How far it is ahead of the local clock.
+    /// How far the member's clock is ahead of the local clock.
     var offsetMicroseconds: Int64
     /// The uncertainty, which is half of the request's latency.
     var errorMicroseconds: Int64

@@ -1,7 +1,8 @@
 import EtcdWire
 
 extension Diagnosis {
-    /// The members that run an older release than others, or serve an older version of the etcd API.
+    /// The members that run an older release than others, or serve an older version of the etcd
+    /// API.
     var versions: [Finding] {
         // Every member reports its API version, but etcd and the first release report no release.
         let releases: [(MemberState, String)] = responding.compactMap { member, response in

@@ -73,7 +73,7 @@ extension Printer {
         }.json
     }
 
-    /// As etcdctl prints it, with Go's names of the variants.
+    /// Formats a transaction's response as etcdctl does, with Go's names of the variants.
     static func json(_ response: Etcd.TxnResponse) -> JSON {
         JSONObject {
             if response.hasHeader { $0.add("header", json(response.header)) }

@@ -2,7 +2,7 @@ import Glibc
 
 /// The terminal's alternate screen, which leaves the scrollback as it was.
 enum FullScreen {
-    /// For a terminal that does not report its size.
+    /// The size assumed for a terminal that does not report one.
     private static let defaultSize: (height: Int, width: Int) = (24, 80)
 
     static var isAvailable: Bool {

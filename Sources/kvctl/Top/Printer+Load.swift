@@ -20,7 +20,7 @@ extension Printer {
             ]))
     }
 
-    /// As many rows as fit on a screen, in escaped lines.
+    /// Returns as many rows as fit on the screen, as escaped lines.
     func loadScreen(_ load: ClusterLoad, height: Int, width: Int) -> [String] {
         var shown: ClusterLoad = load
         shown.keepRows(height)

@@ -15,7 +15,7 @@ import Testing
     }
 
     @Test(
-        "connections beyond the ceiling take at most a quarter of the reserve",
+        "connections beyond the limit take at most a quarter of the reserve",
         arguments: [64, 128, 1_024, 65_536, 1 << 20])
     func overflow(limit: Int) {
         let shares: DescriptorShares = DescriptorShares(limit: limit, openAtStart: 0)

@@ -97,7 +97,7 @@ final class MemoryBudgetTests {
         #expect(open.isEmpty && budget.evictionCount == 0)
     }
 
-    @Test("renewing connections are never paused, but are rejected beyond a quarter of the budget")
+    @Test("lease renewals are never paused, but are rejected beyond a quarter of the budget")
     func renewals() {
         let crowd = (0..<40).map { _ in connect(partial: Self.mebibyte / 2) }
         let renewing = (0..<5).map { _ in connect() }

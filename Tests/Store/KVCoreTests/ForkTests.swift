@@ -65,7 +65,7 @@ struct ForkTests {
             != nil
     }
 
-    @Test("a confirmed commit of a range is large if it is compared with many unconfirmed changes")
+    @Test("a confirmed commit of a range is not applied inline if many changes are unconfirmed")
     func pendingChanges() throws {
         let member = filled()
         #expect(member.confirmedCommit(2, .deleteRange(deleteRequest("k", end: "l"))).error == nil)

@@ -97,7 +97,7 @@ struct RangeTests {
         // Values 9, 8, 7 are fetched, sorted to c b a, then cut.
         #expect(
             try keys(member, rangeRequest("a", end: "\0", limit: 2, target: .value)) == "cb")
-        // With an order everything is sorted first.
+        // With a sort order, all keys are sorted before the limit applies.
         #expect(
             try keys(
                 member, rangeRequest("a", end: "\0", limit: 2, order: .ascend, target: .value))

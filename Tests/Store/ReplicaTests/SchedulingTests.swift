@@ -51,7 +51,7 @@ struct SchedulingTests {
         return cluster.call(.txn, body, timeout: timeout, on: position)
     }
 
-    @Test("lists are spread over turns, and another client's list does not wait for all of them")
+    @Test("bulk reads are spread over turns, and another client's does not wait for all of them")
     func lists() throws {
         let (cluster, leader) = try started {
             ($0.scheduling.turnWork, $0.scheduling.turnPauseMicroseconds) = (400, 1_000)
@@ -135,7 +135,7 @@ struct SchedulingTests {
         #expect(cluster.nodes[leader].status!.lastIndex - first < 5)
     }
 
-    @Test("forwards that were lost with their connection do not hold the window")
+    @Test("forwarded writes that were lost with their connection free the write window")
     func lostForwards() throws {
         let (cluster, leader) = try started { $0.scheduling.writeWindowWork = 1 }
         let follower = (leader + 1) % 3
@@ -169,7 +169,7 @@ struct SchedulingTests {
         #expect(puts.allSatisfy { cluster.succeeded($0) })
     }
 
-    @Test("an abandoned lease expires under a standing backlog")
+    @Test("an abandoned lease expires under a persistent backlog")
     func expiry() throws {
         let (cluster, leader) = try started { $0.scheduling.writeWindowWork = 100 }
         let lease = try cluster.grant(seconds: 2, on: leader)

@@ -31,7 +31,7 @@ struct StaleDirectoryTests {
         if case .staleDirectory = failure { true } else { false }
     }
 
-    @Test("a member with a copy from before its last start stops before sending anything")
+    @Test("a member whose directory predates its last start stops before sending anything")
     func earlierStart() throws {
         let cluster = try cluster()
         put(10, to: cluster)
@@ -48,7 +48,7 @@ struct StaleDirectoryTests {
         #expect(frames(of: 0, cluster) == sent)
     }
 
-    @Test("a copy from the same process is detected by the index that the member held since")
+    @Test("a directory copied since the last start is detected by its outdated log index")
     func sameStart() throws {
         let cluster = try cluster()
         put(10, to: cluster)

@@ -53,7 +53,7 @@ struct SuccessionTests {
         #expect(cluster.nodes.allSatisfy { $0.status!.revision == 2 })
     }
 
-    @Test("the former leader does not wait long for a follower's last forward")
+    @Test("the former leader does not wait long for a follower's last forwarded write")
     func noMarker() throws {
         let transfer = try Transfer(seed: 72)
         let cluster = transfer.cluster

@@ -69,7 +69,7 @@ struct UserTests {
         }
     }
 
-    @Test("a write under a rule that lacks only an indirect permission is denied, not repeated")
+    @Test("a validated write that lacks only an indirect permission is denied, not retried")
     func indirectDenialUnderRule() throws {
         let cluster = try TestCluster(size: 1, seed: 1) {
             $0.valueChecks = ValueChecks(applies: { _ in true }, revision: { 0 })

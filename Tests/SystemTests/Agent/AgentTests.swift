@@ -130,7 +130,7 @@ struct AgentTests {
         }
     }
 
-    @Test("a lost lease is replaced with all instances, and a template keeps its last instance")
+    @Test("instances re-register after a lost lease, and a template keeps its last instance")
     func losses() async throws {
         let harness = try await AgentHarness()
         try harness.write(
@@ -149,7 +149,7 @@ struct AgentTests {
         }
         let lease = try #require(try await harness.store.get("/services/web/a")).lease
         _ = try await harness.store.leaseRevoke(lease)
-        try await eventually("they are back: \(harness.log)") {
+        try await eventually("the instances are registered again: \(harness.log)") {
             let pair = try await harness.store.get("/services/web/b")
             return pair != nil && pair?.lease != lease && harness.read("emptied") == "ab\n"
         }

@@ -116,7 +116,7 @@ struct BootstrapTests {
     func oneLost() async throws {
         let cluster = try await cluster()
         try lose(2, of: cluster)
-        // Not even with the flag that skips the wait.
+        // The member must not bootstrap again, even with the flag that skips the wait.
         try cluster.start(2, cluster.arguments(2) + [ProcessCluster.withoutWaiting])
         #expect(try await cluster.exitCode(2, limit: .seconds(10)) == 65)
         #expect(cluster.log(2).contains("kvctl member replace n2"))

@@ -101,7 +101,7 @@ struct FencingTests {
     }
 
     @Test(
-        "without --fence nothing is fenced, and doctor states both choices", .needs(.curl))
+        "without --fence nothing is fenced, and doctor offers both remedies", .needs(.curl))
     func optIn() async throws {
         let cluster = try await disaster()
         for position in 0..<2 { try cluster.start(position) }

@@ -164,7 +164,7 @@ struct RestoreOnEveryMemberTests {
         #expect(try cluster.control("get", "k", on: 2).output == "k\nnew\n")
     }
 
-    @Test("no member yields to a different source", .needs(.curl))
+    @Test("no member joins a cluster that was restored from a different source", .needs(.curl))
     func differentSources() async throws {
         let cluster = try ProcessCluster(size: 2)
         try restore(cluster, 0)

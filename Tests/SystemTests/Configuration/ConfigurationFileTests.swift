@@ -60,7 +60,7 @@ struct ConfigurationFileTests {
         #expect(try harness.kvctl("put", "k", #""a""#).code == 1)
     }
 
-    @Test("import skips version-control metadata unless asked")
+    @Test("import skips version-control metadata by default")
     func versionControl() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.script(

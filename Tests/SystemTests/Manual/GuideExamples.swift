@@ -1,5 +1,5 @@
 // The examples of docs/guides/client.md. GuideTests compares the code between the marks with the
-// page, and runs it.
+// guide, and runs it.
 
 import Configuration
 import FoundationEssentials
@@ -10,7 +10,7 @@ import ServiceLifecycle
 import Synchronization
 
 struct GuideExamples: Sendable {
-    /// The page's literals that a test cannot use, and the names that replace them here.
+    /// The guide's literals that a test cannot use, and the names that replace them here.
     static let substitutions = [
         #""http://10.0.0.1:2379,http://10.0.0.2:2379""#: "urls",
         #""http://10.0.0.1:2379""#: "urls", #""https://10.0.0.1:2379""#: "urls",

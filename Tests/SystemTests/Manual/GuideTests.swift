@@ -25,7 +25,7 @@ struct GuideTests {
         return examples.map { $0.joined(separator: "\n") + "\n" }
     }
 
-    @Test("the page quotes all compiled examples and no others")
+    @Test("the guide quotes all compiled examples and no others")
     func agreement() throws {
         let source = Repository.url("Tests/SystemTests/Manual/GuideExamples.swift")
         let compiled = Self.examples(try String(contentsOf: source, encoding: .utf8))

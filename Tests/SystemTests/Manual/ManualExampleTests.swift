@@ -12,7 +12,7 @@ struct ManualExampleTests {
         case migration, services, consul, sites
     }
 
-    @Test("every code block runs, is output, or says why it does not run")
+    @Test("every code block runs, is output, or states why it does not run")
     func markers() throws {
         for page in try MarkdownPage.all() {
             for block in page.blocks {

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("kvctl with other users' keys and text", .serialized)
 struct OtherUsersTextTests {
-    @Test("export stays out of version-control metadata, also through links, unless asked")
+    @Test("by default, export writes no version-control metadata, even through links")
     func export() async throws {
         let output = try await KvctlHarness().script(
             """

@@ -4,7 +4,7 @@ import IPAddresses
 package struct StoredRecords: Sendable {
     /// A name in the tree of keys.
     private struct Node: Sendable {
-        /// By key, because several keys may differ only in case.
+        /// The node's records by key, because several keys may differ only in case.
         var records: [String: StoredRecord] = [:]
         var children: [String: Node] = [:]
 

@@ -30,7 +30,7 @@ struct TrustPolicy: Sendable {
         return limited
     }
 
-    /// Also rejects top-level checks that run programs.
+    /// Applies the policy to a file's services, and to its top-level checks that run programs.
     func limit(
         services content: ParsedFile<ServiceDefinition>, of name: String
     ) -> ParsedFile<ServiceDefinition> {

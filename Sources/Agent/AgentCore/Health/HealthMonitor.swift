@@ -118,8 +118,8 @@ package actor HealthMonitor {
         if case .report(let limit) = check.probe {
             return await awaitReports(check, of: place, within: limit)
         }
-        // The first run is early. Later runs are spread over the interval, so that the checks do
-        // not all run at once.
+        // The first run starts after a short delay. Later runs are spread over the interval, so
+        // that the checks do not all run at once.
         var pause = Self.random(upTo: min(check.interval, Self.maxInitialDelay))
         var isSpread = false
         while true {

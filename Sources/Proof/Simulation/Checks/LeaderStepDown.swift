@@ -15,7 +15,7 @@ struct LeaderStepDown {
     private var tenures: [MemberID: Tenure] = [:]
     private let timeout: Microseconds
 
-    /// - Parameter patience: An election timeout on the slowest clock.
+    /// - Parameter timeout: An election timeout on the slowest clock.
     init(timeout: Microseconds) { self.timeout = timeout }
 
     /// Records that a leader received a response that was sent in `term`.

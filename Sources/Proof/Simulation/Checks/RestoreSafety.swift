@@ -16,7 +16,7 @@ struct RestoreSafety {
     }
 
     let waitsForMajority: Bool
-    /// What each machine was restored from, by position.
+    /// The source that each machine was restored from, by the machine's position.
     var sources: [Int: [UInt8]] = [:]
     /// The machines that still serve the source cluster.
     var sourceMembers: Set<Int> = []

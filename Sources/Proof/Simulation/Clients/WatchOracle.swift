@@ -11,7 +11,7 @@ import SwiftProtobuf
 /// | etcd's guarantee | Check |
 /// |---|---|
 /// | Ordered, unique | Events are newer than all that the client has received, on any connection. |
-/// | Reliable, atomic | A message has exactly the model's events from `next` to its last revision. |
+/// | Reliable, atomic | A message has just the model's events from `next` to its last revision. |
 /// | Resumable | A watch starts at its revision, unless that is compacted. |
 /// | Bookmarkable | A progress notification follows its events, and never moves the client back. |
 struct WatchOracle {

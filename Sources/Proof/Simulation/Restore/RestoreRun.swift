@@ -6,10 +6,10 @@ import Replica
 
 /// A simulation run in which an operator restores a backup on several members.
 ///
-/// `SimulationRun` tracks a single log, whereas here each restored directory starts its own cluster.
-/// Replicas, restore sessions and their files are the production code. Members start at different
-/// times, lose power and are partitioned while clients write; then all faults end. In some runs,
-/// initial members still serve the cluster that the backup was taken from.
+/// `SimulationRun` tracks a single log, whereas here each restored directory starts its own
+/// cluster. Replicas, restore sessions and their files are the production code. Members start at
+/// different times, lose power and are partitioned while clients write; then all faults end. In
+/// some runs, initial members still serve the cluster that the backup was taken from.
 final class RestoreRun {
     final class Process {
         var replica: Replica

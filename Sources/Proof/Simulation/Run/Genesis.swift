@@ -89,7 +89,7 @@ struct Genesis: Sendable {
         try LogRecovery.initialize(&disk, identity: identity, base: base, settings: settings)
     }
 
-    /// Encodes the initial store in the format of `KVCore/SnapshotFormat.swift`.
+    /// Encodes the initial store in the format of `KVCore/Snapshots/SnapshotFormat.swift`.
     private func content(_ membership: MembershipRecord) -> [UInt8] {
         var body: [UInt8] = []
         var hash: UInt64 = 0

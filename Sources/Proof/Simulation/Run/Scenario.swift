@@ -127,7 +127,7 @@ public struct Scenario: Sendable {
         public var upgradeEveryMicroseconds: Microseconds = 0
         /// The highest cluster version that the older release supports.
         public var olderClusterVersion = ClusterVersionRecord.firstVersion
-        /// Whether the fault phase ends with a partitioned leader being asked to remove itself.
+        /// Whether the fault phase ends with a request to a partitioned leader to remove itself.
         public var endsWithRemoval = false
 
         /// How much more real time passes than the slowest clock measures, in parts per million.

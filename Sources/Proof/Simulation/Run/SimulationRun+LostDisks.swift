@@ -82,7 +82,7 @@ extension SimulationRun {
     }
 
     /// Returns false if every peer's record exposes the copy as stale, and true if only some do,
-    /// including one that the copy knows and can reach. Returns nil if the rollback could go
+    /// including a reachable peer in the copy's membership. Returns nil if the rollback could go
     /// undetected.
     private func isNoticed(_ copy: Member.Copy, of member: Member) -> Bool? {
         // Peers keep no record of a removed member.

@@ -33,7 +33,7 @@ struct RecoveryMonitor {
     /// Returns the send time of a member's pending probe, if there is one.
     func lastSent(_ kind: Probe, to member: Int) -> Microseconds? { lastSent[member]?[kind] }
 
-    /// - Parameter refusals: The errors that a healthy member may return in this run.
+    /// - Parameter rejections: The errors that a healthy member may return in this run.
     mutating func recordResponse(
         _ request: RequestID, _ result: Result<[UInt8], RequestFailure>, rejections: [EtcdError]
     ) {

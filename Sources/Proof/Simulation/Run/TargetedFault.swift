@@ -40,7 +40,7 @@ struct TargetedFault: Sendable {
         case crash
         /// An operator requests a membership change.
         case changeMembership
-        /// The member is asked to transfer its leadership.
+        /// The member receives a request to transfer its leadership.
         case transferLeadership
         /// The member's `timeoutNow` message arrives late, and nothing else from it arrives until
         /// then.

@@ -1,7 +1,7 @@
 import EtcdWire
 
-/// The `EffectivePermissions` of the users that have made a request since users or roles last changed. It belongs
-/// to one store, and no result depends on it.
+/// The `EffectivePermissions` of the users that have made a request since users or roles last
+/// changed. It belongs to one store, and no result depends on it.
 final class PermissionCache {
     /// The state that `byUser` was derived from.
     @exclusivity(unchecked) private var state: Boxed<AuthState>?

@@ -33,8 +33,8 @@ struct RangeReader {
         return outcome
     }
 
-    /// Executes a request that has passed `RequestValidation.check`, or returns nil if that would exceed
-    /// `bounds`.
+    /// Executes a request that has passed `RequestValidation.check`, or returns nil if that would
+    /// exceed `bounds`.
     func range(
         _ request: RangeRequest, within bounds: RangeBounds, _ filter: StagedValueFilter? = nil
     ) throws(EtcdError) -> RangeOutcome? {

@@ -33,8 +33,8 @@
 //                   any number of blocks
 //     9  history  = in version 5: change history records, each as {record key text,
 //                   mod revision i64, create revision i64, version i64, lease i64, value text},
-//                   ascending by record key; any number of blocks. `ChangeRecordKey` and `ChangeRecord`
-//                   define the key and the value
+//                   ascending by record key; any number of blocks. `ChangeRecordKey` and
+//                   `ChangeRecord` define the key and the value
 //     3  leases   = count × {id i64, granted seconds i64, remaining seconds i64}, ascending by
 //                   ID; any number of blocks
 //     4  versions = versions, see below; any number of blocks

@@ -1,8 +1,8 @@
 import KVCore
 import RaftCore
 
-/// The cluster version and the quota (`ClusterVersionRecord`), which the leader derives from the members'
-/// profiles.
+/// The cluster version and the quota (`ClusterVersionRecord`), which the leader derives from the
+/// members' profiles.
 ///
 /// Invariant: the version only rises, and only to one that every member supports.
 struct ClusterVersionManager {

@@ -10,7 +10,7 @@ struct MembershipManager {
     private var catchUpRound: CatchUpRound = CatchUpRound()
     private var quorumChange: QuorumChange?
 
-    /// The change that waits for proof of its quorum, or for its turn in the log.
+    /// The membership change that waits for its quorum check, or until it can be proposed.
     var heldChange: MembershipChange? { quorumChange?.change }
 
     /// Proposes a complete membership record. The request is not forwarded and does not wait for a

@@ -3,8 +3,8 @@ import EtcdWire
 import KVCore
 import RaftCore
 
-/// Requests compactions, and frees compacted history in bounded steps. `AutoCompactionPolicy` is its
-/// policy.
+/// Requests compactions, and frees compacted history in bounded steps. `AutoCompactionPolicy` is
+/// its policy.
 ///
 /// Invariant: a leader has at most one compaction for retention or space in flight.
 struct Compactor {

@@ -53,7 +53,7 @@ struct LeaderPreference {
         if node.announcesPlacement(to: peer) {
             announce(to: peer, &node)
         } else {
-            node.placements.announcements[peer] = nil  // It was downgraded.
+            node.placements.announcements[peer] = nil  // The peer was downgraded.
         }
         peersChanged(&node)
     }

@@ -126,7 +126,7 @@ struct LeaseClock {
         items.shards[shard].values[index] = item
     }
 
-    /// Releases the hold of the renewal received at this time, which was denied.
+    /// Stops delaying the lease's expiry for the denied renewal that was received at this time.
     mutating func release(_ lease: Int64, for receivedAt: Microseconds) {
         items[lease]?.release(for: receivedAt)
     }

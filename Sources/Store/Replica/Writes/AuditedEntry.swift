@@ -31,7 +31,7 @@ extension NodeState {
         case .failure, .noop, .leaseGrant, .leaseCheckpoint, .leaseExpiryVoid, .memberAttributes,
             .clusterVersion, .memberReport, .historyExpired:
             return
-        // These are audited only if they changed a key.
+        // These entries are audited only if they changed a key.
         case .put, .deleteRange, .largeDeletion, .txn, .leaseRevoke, .leaseExpiry:
             guard count > 0 else { return }
         case .compact, .configuration, .alarms, .resync, .auth, .will, .purged:

@@ -69,8 +69,8 @@ extension WritePath {
                     .peerFault(peer, PeerFault(reason: "a forwarded entry is invalid")))
                 return
             }
-            // Drop known attributes, because a member that cannot apply its own announcement
-            // repeats it indefinitely.
+            // Drop attributes that are already stored, because a member that cannot apply its own
+            // announcement repeats it indefinitely.
             if envelope.kind == .memberAttributes,
                 let attributes = MemberAttributes.decode(envelope.body),
                 node.hasAttributes(attributes)

@@ -1,5 +1,6 @@
 // X.509 path validation by the BoringSSL inside swift-nio-ssl, whose Swift API can neither trust an
-// intermediate CA nor report which certificate failed. No other target includes BoringSSL's headers.
+// intermediate CA nor report which certificate failed. No other target includes BoringSSL's
+// headers.
 
 #pragma once
 
