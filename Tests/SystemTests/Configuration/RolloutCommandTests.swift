@@ -58,7 +58,7 @@ struct RolloutCommandTests {
         }
         #expect(
             try harness.kvctl("rollout", "status").output.contains(
-                "refused by web-2: bad is no value"))
+                "failed on web-2: bad is no value"))
         try await eventually("the old value is back") { try last("web-2").contains("better") }
         let refused = try harness.kvctl("rollout", "promote", "config")
         #expect(refused.code == 1 && refused.errors.contains("kvctl rollout widen config/"))

@@ -83,14 +83,14 @@ struct RolloutReaderTests {
         try harness.write("99", to: "new/limit")
         _ = try kvctl("rollout", "start", "config", "--from", new.path, "--to", "tier=canary")
         try await eventually("it is stopped: \(harness.log)") {
-            try kvctl("rollout", "status", "config").contains("refused by n1")
+            try kvctl("rollout", "status", "config").contains("failed on n1")
         }
         try await eventually("it has the old value again") { harness.read("limit") == "10" }
 
         // Retrying the same values fails again, and they are not promoted.
         _ = try kvctl("rollout", "widen", "config", "--to", "100%")
         try await eventually("it is stopped again: \(harness.log)") {
-            try kvctl("rollout", "status", "config").contains("refused by n1")
+            try kvctl("rollout", "status", "config").contains("failed on n1")
         }
         #expect(try kvctl("rollout", "promote", "config").isEmpty)
         #expect(try await harness.stored("config/")["config/limit"] == "10")
