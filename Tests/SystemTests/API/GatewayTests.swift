@@ -130,7 +130,10 @@ struct GatewayTests {
             ("/v3/kv/range", "{\"key\":\"YQ==\",\"revision\":9}", 400, 11, "etcdserver: mvcc: req"),
             ("/v3/lease/revoke", "{\"ID\":5}", 404, 5, "etcdserver: requested lease not found"),
             ("/v3/auth/authenticate", "{\"name\":\"a\"}", 400, 9, "etcdserver: authentication is"),
-            ("/v3/kv/wrong", "{}", 404, 5, "404 page not found: there are /actuator/…, /health,"),
+            (
+                "/v3/kv/wrong", "{}", 404, 5,
+                "404 page not found: the paths are /actuator/…, /health,"
+            ),
             ("/v3/../etc/passwd", "{}", 404, 5, "404 page not found"),
             ("/v3/kv/range/", "{}", 404, 5, "404 page not found"),
         ] as [(String, String, Int, Int, String)])

@@ -167,7 +167,7 @@ struct AgentDiscoveryTests {
         // A missing key blocks the update, and the status names it.
         try await harness.store.delete(.key("config/a"))
         try await eventually("\(harness.log)") {
-            try harness.get("/status?text").contains(#"waits for key "config/a""#)
+            try harness.get("/status?text").contains(#"waiting for key "config/a""#)
         }
         #expect(harness.read("a.conf") == "a=2\n")
         let trial = try run(

@@ -116,7 +116,7 @@ struct AgentTests {
         try await harness.put("/services/web/broken", "{")
         try await eventually("\(harness.log)") {
             let status = try harness.get("/status?text")
-            return ["n1 of x has a check", "/x writes a file", "web/broken: a value"]
+            return ["n1 of x has a check", "/x writes a file", "web/broken: expected a value"]
                 .allSatisfy(status.contains)
         }
         try await harness.store.delete(.prefix("/services/web/broken"))

@@ -25,7 +25,7 @@ struct MemberReplaceTests {
                 ProcessCluster.program("kvctl"),
                 ["--endpoints", cluster.endpoints, "member", "replace", "n2"] + flags,
                 in: cluster.directory)
-            try await eventually(command.errors) { command.errors.contains("waiting until n2") }
+            try await eventually(command.errors) { command.errors.contains("waiting for n2") }
             return command
         }
         let first = try await replace("--peer-urls=http://127.0.0.1:\(cluster.peerPorts[2])")

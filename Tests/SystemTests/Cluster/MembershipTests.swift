@@ -121,8 +121,8 @@ struct MembershipTests {
             #expect(result.code != 0)
             return result.errors
         }
-        #expect(try refusal("n7").contains("there are n"))
-        #expect(try refusal("n2").contains("n2 runs"))
+        #expect(try refusal("n7").contains("the members are n"))
+        #expect(try refusal("n2").contains("n2 is still running"))
         cluster.kill9(2)
         let taken = "http://127.0.0.1:\(cluster.peerPorts[0])"
         #expect(try refusal("n2", "--peer-urls", taken).contains("belongs to \"n0\""))

@@ -17,7 +17,7 @@ struct ChangeHistoryTests {
         let history = try harness.kvctl("history", "config/a").output
         #expect(history.contains(": more room\n- limit: 10\n+ limit: 1000000\n"))
         let blame = try harness.kvctl("blame", "config").output
-        #expect(blame.contains("more room") && blame.contains("a program"))
+        #expect(blame.contains("more room") && blame.contains("an application"))
 
         let shown = try harness.kvctl("rollback", "config", "--to", "\(revision)", "--dry-run")
         #expect(
@@ -123,7 +123,7 @@ struct ChangeHistoryTests {
         #expect(try harness.kvctl("get", "config/c", "--raw").output == "somebody's")
         let list = try harness.kvctl("confirm").output
         #expect(
-            list.contains("taken back")
+            list.contains("  reverted ")
                 && list.contains("not reverted, because they were changed again: config/c"))
         #expect(
             try harness.kvctl("history", "config/a").output.contains(
@@ -138,7 +138,7 @@ struct ChangeHistoryTests {
         let id = String(try #require(words.last).trimmingCharacters(in: .whitespacesAndNewlines))
         let second = try harness.kvctl("put", "a", "2", "--confirm-within", "1h")
         #expect(second.code == 1 && second.errors.contains("kvctl confirm \(id)"))
-        #expect(try harness.kvctl("confirm").output.contains("\(id)  waits, 35"))
+        #expect(try harness.kvctl("confirm").output.contains("\(id)  pending, 35"))
         #expect(try harness.kvctl("confirm", id).output == "confirmed\n")
         let late = try harness.kvctl("confirm", id)
         #expect(late.code == 1 && late.errors.contains("too late: confirmed"))
@@ -158,7 +158,7 @@ struct ChangeHistoryTests {
                 .trimmingCharacters(in: .whitespacesAndNewlines))
         #expect(try harness.kvctl("get", "a").code == 1)
         let back = try harness.kvctl("confirm", otherID, "--revert", "-m", "it was needed")
-        #expect(back.output == "taken back\n")
+        #expect(back.output == "reverted\n")
         #expect(try harness.kvctl("history", "a").output.contains(": taken back, it was needed"))
         #expect(try harness.kvctl("get", "a", "--raw").output == "1")
     }
@@ -169,7 +169,7 @@ struct ChangeHistoryTests {
         _ = try harness.kvctl("put", "config/port", "http")
         let set = try harness.kvctl("rules", "set", "config/port", "integer", "1..65535")
         #expect(set.output.hasPrefix("config/port: ") && set.output.hasSuffix("OK\n"))
-        #expect(set.errors.contains("1 key breaks the rule already"))
+        #expect(set.errors.contains("1 existing key violates the rule"))
         for position in 0..<3 {
             let endpoint = "http://127.0.0.1:\(harness.cluster.clientPorts[position])"
             let refused = try run(
@@ -196,7 +196,7 @@ struct ChangeHistoryTests {
         // thread.
         let txn = try harness.kvctl(
             "txn", input: "val(\"x\") = \"y\"\n\nput config/port no\n\n\n")
-        #expect(txn.code == 1 && txn.errors.contains("whole number"))
+        #expect(txn.code == 1 && txn.errors.contains("integer"))
         #expect(try harness.kvctl("rules", "set", "config/big", "json").code == 0)
         for (text, isFine) in [
             ("[\"\(String(repeating: "x", count: 300_000))\"]", true),

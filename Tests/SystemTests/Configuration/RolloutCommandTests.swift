@@ -31,7 +31,7 @@ struct RolloutCommandTests {
         #expect(
             try harness.kvctl(
                 "rollout", "start", "config", "--from", harness.path("new"), "--to", "tier=canary"
-            ).output.hasSuffix("1 new value for tier=canary\n"))
+            ).output.hasSuffix("staged 1 value for tier=canary\n"))
         try await eventually("one has it") { try last("web-2").contains("better") }
         #expect(try last("web-1").contains("good"))
         let narrower = try harness.kvctl(
@@ -127,7 +127,9 @@ struct RolloutCommandTests {
         }
         try await eventually("it runs") { try status("m").contains("web-1") }
         try start("m/b", "good")
-        try await eventually("it has the good value") { try status("m/b").contains("new values") }
+        try await eventually("it has the good value") {
+            try status("m/b").contains("staged values")
+        }
         // A bad stable value is not attributed to the rollout.
         _ = try harness.kvctl("put", "m/c", "BAD")
         try await eventually("the subscriber reports the failure") {
@@ -167,7 +169,9 @@ struct RolloutCommandTests {
         try await eventually("it is stopped") {
             try harness.kvctl("rollout", "status", "config").output.contains("STOPPED")
         }
-        #expect(try harness.kvctl("rollout", "promote", "config").errors.contains("web-1 refused"))
+        #expect(
+            try harness.kvctl("rollout", "promote", "config").errors.contains(
+                "web-1 failed to apply"))
 
         _ = try harness.kvctl("put", "martlet/rollouts/to/other/", "no rollout")
         #expect(try harness.kvctl("rollout", "promote", "other").code == 1)

@@ -127,7 +127,7 @@ struct InstallerTests {
                 "IPv4 only"
             ),
             ("--listen-client-urls=http://0.0.0.0:1,http://127.0.0.1:1", 1, "overlaps"),
-            ("--initial-cluster=default=http://127.0.0.2:2380", 1, "make them the same"),
+            ("--initial-cluster=default=http://127.0.0.2:2380", 1, "use the same URLs in both"),
         ])
     func check(flags: String, code: Int, text: String) throws {
         let cluster = try ProcessCluster(size: 1)

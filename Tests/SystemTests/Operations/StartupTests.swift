@@ -37,8 +37,8 @@ struct StartupTests {
         "invalid or contradictory flags are rejected",
         arguments: [
             (["--initial-cluster", "x=http://127.0.0.1:1"], "does not list this member"),
-            (["--initial-cluster", "default=http://127.0.0.1:1"], "make them the same"),
-            (["--listen-client-urls", "127.0.0.1"], "write it as http://HOST:PORT"),
+            (["--initial-cluster", "default=http://127.0.0.1:1"], "use the same URLs in both"),
+            (["--listen-client-urls", "127.0.0.1"], "use the form http://HOST:PORT"),
             (["--listen-client-urls", "https://127.0.0.1:1"], "needs a certificate"),
             (["--election-timeout", "200"], "less than 5 times"),
             (["--idle-poll", "10001"], "choose 0 to 10000"),

@@ -71,6 +71,15 @@ def within(old, new):
     return old == new
 
 
+# The help lists these under their new names. ReleasedCommandLineTests and the tests of the server's settings
+# check that the old names are still accepted.
+RENAMED = {
+    "--go-on": "--continue-on-failure",
+    "--kept-changes-days": "--change-history-days",
+    "--take-back": "--revert",
+}
+
+
 def missing_options(directory, record):
     """Each line of the record is a command, a colon, and its flags and subcommands."""
     for line in record.splitlines():
@@ -78,7 +87,7 @@ def missing_options(directory, record):
         program, *words = command.split()
         text = subprocess.check_output([f"{directory}/{program}", *words, "--help"], text=True)
         offered = set(re.findall(r"[\w-]+", text))
-        yield from (f"{command} {option}" for option in options.split() if option not in offered)
+        yield from (f"{command} {option}" for option in options.split() if RENAMED.get(option, option) not in offered)
 
 
 def main():

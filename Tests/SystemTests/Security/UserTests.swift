@@ -159,7 +159,7 @@ struct UserTests {
             try Data(value.utf8).write(to: new.appendingPathComponent(name))
         }
         let refused = try kvctl("alice", "import", new.path, "--prefix", "/alice/")
-        #expect(refused.code == 1 && refused.errors.contains("/alice/port: a whole number"))
+        #expect(refused.code == 1 && refused.errors.contains("/alice/port: expected an integer"))
         #expect(try kvctl("alice", "get", "/alice/name").code == 1, "nothing was written")
 
         #expect(try kvctl("alice", "put", "/alice/a", "1").code == 0)

@@ -107,7 +107,7 @@ struct BackupRetentionTests {
         arguments: [
             (
                 ["--dir", "/dev/null/d", "--keep", "0"],
-                #"--keep "0" is not a number of backups; give"#
+                #"--keep "0" is not a number of backups; pass"#
             ),
             (["--dir", "/dev/null/d", "--keep", "-1"], #"--keep "-1" is not a number"#),
             (["--dir", "/dev/null/d", "--keep", "7d"], "such as --keep 7"),

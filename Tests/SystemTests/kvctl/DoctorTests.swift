@@ -102,7 +102,7 @@ struct DoctorTests {
         try await eventually("the survivor reports the lost quorum") {
             let found = try kvctl(cluster, "doctor")
             return found.code == 1
-                && found.output.contains("1 of 3 voters answer, and 2 are needed")
+                && found.output.contains("1 of 3 voters respond, but the quorum is 2")
         }
         let started = ContinuousClock.now
         cluster.kill9(2)
@@ -242,7 +242,7 @@ struct DoctorTests {
                 try await Task.sleep(for: .milliseconds(100))
             }
         }
-        #expect(try await fault("disks", of: cluster).contains("n2: needs"))
+        #expect(try await fault("disks", of: cluster).contains("n2: its disk is slow"))
         try await expectWell(cluster) { try FileManager.default.removeItem(atPath: path("slow")) }
         slow.cancel()
 
@@ -324,7 +324,9 @@ struct DoctorTests {
         }
     }
 
-    @Test("doctor, endpoint status and the metrics show the release and the cluster version")
+    @Test(
+        "doctor, endpoint status and the metrics show the release and the cluster version",
+        .needs(.curl))
     func release() async throws {
         let cluster = try await cluster(1)
         let version = ClusterVersionRecord.newestVersion

@@ -41,7 +41,7 @@ struct KvctlExportTests {
             "$KVCTL" export cm cm 2>/dev/null
             readlink cm/app.yaml cm/sub; cat other/f; echo
             ln -s . cm/sub/loop
-            "$KVCTL" import cm --prefix cm --dry-run 2>&1 | grep -c 'leads back' || true
+            "$KVCTL" import cm --prefix cm --dry-run 2>&1 | grep -c 'links to one of its parent' || true
             """#)
         #expect(output == "+ cm/app.yaml\n+ cm/sub/f\n..data/app.yaml\n../other\nnew\n1\n")
     }
