@@ -1,6 +1,7 @@
 import ArgumentParser
 import AsyncHTTPClient
 import ClientCommand
+import Glibc
 import NIOCore
 
 /// `kvagent status`, which queries the local agent over HTTP.
@@ -27,8 +28,10 @@ struct StatusCommand: AsyncParsableCommand {
             let response = try await HTTPClient.shared.execute(request, timeout: .seconds(5))
             bytes = Array(try await response.body.collect(upTo: Self.maxBytes).readableBytesView)
         } catch {
+            let cause: String =
+                (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
             throw CommandFailure(
-                "cannot reach an agent at \(http): \(error); start it, or pass --http HOST:PORT")
+                "cannot reach an agent at \(http): \(cause); start it, or pass --http HOST:PORT")
         }
         let text = String(decoding: bytes, as: UTF8.self)
         // Agents of earlier releases escape only part of their output.

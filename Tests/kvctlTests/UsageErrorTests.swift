@@ -18,6 +18,9 @@ struct UsageErrorTests {
             ("histroy key", #"unknown command "histroy"; did you mean "history"?"#, "kvctl"),
             ("delete key", #"unknown command "delete"; did you mean "del"?"#, "kvctl"),
             ("member lst", #"unknown command "lst"; did you mean "list"?"#, "kvctl member"),
+            ("rm key", #"unknown command "rm"; did you mean "del"?"#, "kvctl"),
+            ("set key 1", #"unknown command "set"; did you mean "put"?"#, "kvctl"),
+            ("xy", #"unknown command "xy""#, "kvctl"),
             ("frobnicate", #"unknown command "frobnicate""#, "kvctl"),
         ])
     func unknownCommand(line: String, cause: String, command: String) throws {
@@ -31,6 +34,12 @@ struct UsageErrorTests {
         #expect(lines.first?.hasPrefix("the value 'soon' is invalid") == true, "\(lines)")
         #expect(lines.last == "Run 'kvctl lease grant --help' for usage.")
         #expect(!lines.contains { $0.hasPrefix("Usage:") })
+    }
+
+    @Test("a newline in an argument stays within the line of the cause")
+    func newline() throws {
+        let lines = try failure("get a --pre\nHelp:fix").lines
+        #expect(lines.count == 2 && lines[0].contains("'--pre\nHelp:fix'"), "\(lines)")
     }
 
     @Test(

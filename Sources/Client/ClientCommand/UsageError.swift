@@ -19,21 +19,31 @@ extension CommandFailure {
             path.append(word)
         }
         let hint: String = "Run '\(path.joined(separator: " ")) --help' for usage."
-        let lines: [String] = cause.map { [$0] } ?? parserLines(root.fullMessage(for: error))
+        let lines: [String] = cause.map { [$0] } ?? root.parserLines(error, arguments)
         return CommandFailure(lines: lines + [hint], status: ExitStatus.usage)
-    }
-
-    /// The parser's cause and the help of the offending argument, without its usage summary.
-    private static func parserLines(_ message: String) -> [String] {
-        var lines: [String] = Array(
-            TerminalLines.split(message).prefix { !$0.hasPrefix("Usage:") && !$0.isEmpty })
-        guard let first = lines.first?.trimmingPrefix("Error: ") else { return lines }
-        lines[0] = first.prefix(1).lowercased() + first.dropFirst()
-        return lines
     }
 }
 
+/// Commands that other tools use, with their equivalents here. Spelling would suggest wrong ones.
+private let synonyms: [String: [String]] = [
+    "rm": ["del", "remove", "delete"], "remove": ["del", "delete"], "set": ["put"],
+    "list": ["ls"], "ls": ["list"],
+]
+
 extension ParsableCommand {
+    /// The parser's cause and the help of the offending argument, without its usage summary.
+    fileprivate static func parserLines(_ error: any Error, _ arguments: [String]) -> [String] {
+        let message: String = message(for: error)
+        let cause: String = (message.prefix(1).lowercased() + message.dropFirst())
+            .replacing(". Did you mean", with: "; did you mean")
+        // The cause quotes arguments, whose newlines must not start lines of their own.
+        guard !arguments.contains(where: { $0.utf8.contains(UInt8(ascii: "\n")) }) else {
+            return [cause]
+        }
+        return TerminalLines.split(cause)
+            + TerminalLines.split(fullMessage(for: error)).filter { $0.hasPrefix("Help:") }
+    }
+
     private static var names: [String] { [_commandName] + configuration.aliases }
 
     fileprivate static func subcommand(named word: String) -> (any ParsableCommand.Type)? {
@@ -44,8 +54,9 @@ extension ParsableCommand {
     fileprivate static func unknownSubcommand(_ word: String) -> String? {
         let known: [String] = configuration.subcommands.map { $0._commandName }
         let nearest: String? =
-            known.first { word.count >= 3 && $0.hasPrefix(word) }
-            ?? NearestName.find(word, among: known)
+            synonyms[word]?.first(where: known.contains)
+            ?? known.first { word.count >= 3 && $0.hasPrefix(word) }
+            ?? (word.count >= 3 ? NearestName.find(word, among: known) : nil)
             ?? known.first { word.hasPrefix($0) }
         if let nearest { return "unknown command \"\(word)\"; did you mean \"\(nearest)\"?" }
         guard !known.isEmpty, configuration.defaultSubcommand == nil else { return nil }

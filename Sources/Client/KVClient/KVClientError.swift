@@ -135,7 +135,7 @@ enum FailedAttempt: Error, Equatable {
 
     private static func remedy(_ status: GRPCStatus) -> String {
         switch status.message {
-        case EtcdError.compacted.message: "read without --rev, or at a newer revision"
+        case EtcdError.compacted.message: "use a newer revision"
         case EtcdError.leaseNotFound.message:
             "the lease has expired or was revoked; grant a new one"
         case EtcdError.requestTooLarge.message:

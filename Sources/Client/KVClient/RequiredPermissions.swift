@@ -23,6 +23,8 @@ enum RequiredPermissions {
             list(of: .with { $0.requestDeleteRange = request })
         case let request as Etcd.TxnRequest: list(of: .with { $0.requestTxn = request })
         case let request as Martletpb_ProvisionalRequest: describe(method, request.txn)
+        case let request as Martletpb_CheckValuesRequest:
+            describe(method, KVTransaction(then: request.kvs.map { .put($0.key, "") }).request)
         case let request as Martletpb_HistoryRequest:
             describe("read", request.key, request.rangeEnd)
         case let request as V3electionpb_CampaignRequest:
@@ -98,6 +100,6 @@ extension KVClient {
             configuration.user.map { "user \($0.name.debugDescription)" } ?? "the user"
         return KVClientError(
             error.kind, endpoint: error.endpoint, cause: error.cause, detail: error.detail,
-            remedy: "\(user) needs \(needs); ask an administrator to grant it")
+            remedy: "\(user) needs \(needs); ask an administrator to grant what is missing")
     }
 }

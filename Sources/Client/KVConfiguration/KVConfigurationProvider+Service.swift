@@ -59,7 +59,7 @@ extension KVConfigurationProvider: Service {
         case .interrupted(let error):
             setInterrupted(true)
             options.logger.warning(
-                "no endpoint is reachable; using the last known configuration",
+                "the connection is interrupted; using the last known configuration",
                 metadata: ["error": "\(error)"])
         case .resumed: noteConnection()
         }

@@ -110,6 +110,6 @@ struct ServerCommandLine {
         let nearest = NearestName.find(name, among: FlagTable.names + actions.keys.sorted())
         return .settings(
             "unknown flag \(word.prefix { $0 != "=" })",
-            remedy: nearest.map { "try --\($0)" } ?? "see kvserver --help")
+            remedy: nearest.map { "try --\(FlagTable[$0]?.name ?? $0)" } ?? "see kvserver --help")
     }
 }

@@ -119,7 +119,8 @@ enum ConfigurationFile {
 
     private static func unknownRemedy(_ name: String, among names: [String]) -> String {
         let nearest = NearestName.find(name.replacing("_", with: "-"), among: names)
-        return nearest.map { "try \($0)" } ?? "see docs/reference/settings.md"
+        return nearest.map { "try \(FlagTable[$0]?.name ?? $0)" }
+            ?? "see docs/reference/settings.md"
     }
 
     /// Reads a file named by a setting. `name` and `source` describe the file and the setting in

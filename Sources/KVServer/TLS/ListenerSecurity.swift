@@ -58,7 +58,7 @@ final class ListenerSecurity {
                 case .secure(let facts): channel?.certificateName = facts?.subject.commonName
                 case .failed(let failure):
                     logger.warning(
-                        "closing \(audience.one)'s connection: \(failure)",
+                        "closing \(audience.one) connection: \(failure)",
                         metadata: ["from": "\(channel?.remoteAddress?.text ?? "?")"])
                 }
             }

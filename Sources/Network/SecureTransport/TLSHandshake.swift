@@ -15,7 +15,8 @@ final class TLSHandshake: ChannelInboundHandler, RemovableChannelHandler {
 
     private enum State {
         case undecided
-        /// The approval is pending, and received bytes are buffered.
+        /// The handshake is done, and an asynchronous check of the other side's certificate is in
+        /// progress. Received bytes are buffered.
         case awaitsApproval
         case secure
         case failed

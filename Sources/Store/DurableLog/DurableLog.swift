@@ -512,9 +512,9 @@ public struct DurableLog: ~Copyable {
         ).encoded()
         isPreparingSegment = true
         if !isNew { isShorteningLog = true }
-        // Sync the new name before changing the header, because a crash could otherwise restore a
-        // spare's old name with a header for another segment. Sync the header before the first
-        // batch, because if that batch's sync fails, recovery must still find its repetition.
+        // Sync the rename before writing the header. Otherwise a crash could leave a recycled file
+        // with its old name and the new segment's header. Sync the header before the first batch:
+        // if that batch's sync fails, it is written again, and recovery needs the header to find it.
         begin(
             [
                 source, .syncDirectory, .write(file: file, offset: 0, bytes: header),

@@ -8,7 +8,7 @@ extension Diagnosis {
         let reports = responding.compactMap(\.response.report.emptyPasswordUsers)
         guard !reports.isEmpty else {
             let text =
-                "no member has reported on empty passwords; they report only to root, after a scan"
+                "empty passwords are reported only to root, once a member has checked all users"
             return [Finding(check: .users, verdict: .unknown, text: text)]
         }
         let names = Set(reports.joined()).sorted()

@@ -30,20 +30,23 @@ extension Diagnosis {
                     ])
             }
         }
-        return summary(
-            .versions, [],
-            silent: responding.filter { $0.response.report.version == nil }.map(\.state),
-            builds + clusterVersionSuffix)
+        let isComplete: Bool = releases.count == responding.count
+        return [
+            Finding(
+                check: .versions, verdict: isComplete ? .ok : .unknown,
+                text: builds + clusterVersionSuffix)
+        ]
     }
 
-    /// Names the common release, or each member's if they were built from different commits.
+    /// Names the common release, or each member's if they differ or some report none.
     private var builds: String {
-        let releases: [String] = responding.map { $0.response.report.release ?? "unknown" }
-        guard Set(releases).count > 1 else {
-            return "all members run release \(releases.first ?? "unknown")"
+        let releases: [String?] = responding.map(\.response.report.release)
+        if Set(releases).count == 1, let common: String = releases[0] {
+            return "all members run release \(common)"
         }
-        return zip(responding, releases).map { "\($0.state.name) runs \($1)" }.joined(
-            separator: ", ")
+        return zip(responding, releases).map { member, release in
+            "\(member.state.name) " + (release.map { "runs \($0)" } ?? "reports no release")
+        }.joined(separator: ", ")
     }
 
     /// The highest reported value is the current one, because the cluster version never decreases.

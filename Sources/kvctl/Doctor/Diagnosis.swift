@@ -87,7 +87,8 @@ struct Diagnosis {
             Finding(
                 check: .ports, verdict: .wrong,
                 text: "the endpoint \(port.url) does not belong to this cluster: \(port.cause)",
-                remedies: [Remedy("kvctl doctor --endpoints \(knownEndpoints)")])
+                remedies: knownEndpoints.isEmpty
+                    ? [] : [Remedy("kvctl doctor --endpoints \(knownEndpoints)")])
         }
         for member in cluster.members {
             guard let response = member.response else { continue }

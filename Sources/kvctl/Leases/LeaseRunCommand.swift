@@ -20,7 +20,7 @@ struct LeaseRunCommand: AsyncParsableCommand {
               kvctl lease run --ttl 10s --put /services/web/1=10.0.0.1:80 -- ./server
             """)
 
-    @Option(help: "Lease TTL: the time until the keys expire if kvctl is killed.")
+    @Option(help: "Lease TTL, such as 30s: the time until the keys expire if kvctl is killed.")
     var ttl: LeaseTTL = .standard
 
     @Option(

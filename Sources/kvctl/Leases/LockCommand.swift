@@ -20,7 +20,7 @@ struct LockCommand: AsyncParsableCommand {
               kvctl lock backups/nightly -- ./backup.sh
             """)
 
-    @Option(help: "Lease TTL: the time until the lock is released if kvctl is killed.")
+    @Option(help: "Lease TTL, such as 30s: the time until the lock is released if kvctl is killed.")
     var ttl: LeaseTTL = .standard
 
     @OptionGroup var globals: GlobalOptions
@@ -61,7 +61,8 @@ struct ElectCommand: AsyncParsableCommand {
     @Flag(name: .shortAndLong, help: "Observe the election without campaigning.")
     var listen = false
 
-    @Option(help: "Lease TTL: the time until leadership is released if kvctl is killed.")
+    @Option(
+        help: "Lease TTL, such as 30s: the time until leadership is released if kvctl is killed.")
     var ttl: LeaseTTL = .standard
 
     @OptionGroup var globals: GlobalOptions

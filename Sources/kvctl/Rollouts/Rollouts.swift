@@ -92,7 +92,7 @@ struct Rollouts {
             throw CommandFailure(
                 "\(String(rawBytes: prefix)) has no rollout; "
                     + (others.isEmpty
-                        ? "none is in progress"
+                        ? "start one with kvctl rollout start"
                         : "rollouts are in progress for \(others.joined(separator: ", "))"))
         }
         return entry

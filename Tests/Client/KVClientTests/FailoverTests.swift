@@ -79,7 +79,7 @@ struct FailoverTests {
         let text = FailedAttempt(error, effect: .reads, endpoint: "h:1").cause.description
         #expect(
             text == "h:1: etcdserver: mvcc: required revision has been compacted (node n2: at 7); "
-                + "read without --rev, or at a newer revision")
+                + "use a newer revision")
     }
 
     @Test("the backoff grows up to a limit")

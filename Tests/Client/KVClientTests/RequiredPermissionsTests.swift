@@ -25,6 +25,14 @@ struct RequiredPermissionsTests {
         #expect(needs == listed.joined(separator: ", ") + " and 1 more")
     }
 
+    @Test("validating a value needs write permission on its key")
+    func validation() {
+        var request = Martletpb_CheckValuesRequest()
+        request.kvs = [.with { $0.key.append(97) }]
+        let needs = RequiredPermissions.describe(.checkValues, request)
+        #expect(needs == #"write permission on key "a""#)
+    }
+
     @Test("an administrative request needs the root role")
     func root() {
         let request = Etcdserverpb_MemberRemoveRequest()

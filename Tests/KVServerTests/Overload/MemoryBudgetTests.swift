@@ -115,7 +115,7 @@ final class MemoryBudgetTests {
         #expect(renewing.allSatisfy { !$0.0.isRejecting })
     }
 
-    @Test("responses in progress wait for unsent bytes, but never for requests or reservations")
+    @Test("only unsent bytes pause the output of responses; requests and reservations do not")
     func output() {
         let (connection, account) = connect()
         account.reserve(16 * Self.mebibyte)

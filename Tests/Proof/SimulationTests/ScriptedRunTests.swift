@@ -26,7 +26,7 @@ struct ScriptedRunTests {
         return (simulation, leader, victim)
     }
 
-    @Test("the hello of a snapshot transfer stops a member with a stale directory")
+    @Test("a member with a stale data directory stops at the handshake of a snapshot transfer")
     func snapshotHello() throws {
         let (simulation, leader, victim) = try runWithStaleCopy()
         let process = try #require(leader.process)

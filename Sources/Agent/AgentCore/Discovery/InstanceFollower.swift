@@ -73,7 +73,7 @@ actor InstanceFollower {
             case .interrupted(let error):
                 if error.isRetryable {
                     log.warning(
-                        "no endpoint is reachable; using the last known instances",
+                        "the watch is interrupted; using the last known instances until it resumes",
                         metadata: ["cause": "\(error)"])
                 }
                 loadCache()
