@@ -20,7 +20,7 @@ for module in KVClient KVConfiguration KVDiscovery KVRollouts; do
     rm -rf "$graphs"
     mkdir -p "$graphs"
     swift-symbolgraph-extract -module-name "$module" -target "$target" -I "$build/Modules" "${flags[@]}" \
-        -module-cache-path "$build/ModuleCache" -emit-extension-block-symbols -skip-synthesized-members \
+        -module-cache-path "$out/cache" -emit-extension-block-symbols -skip-synthesized-members \
         -output-dir "$graphs"
     docc convert "Sources/Client/$module/$module.docc" --additional-symbol-graph-dir "$graphs" \
         --warnings-as-errors --output-path "$out/$module.doccarchive"

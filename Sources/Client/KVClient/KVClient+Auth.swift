@@ -52,7 +52,9 @@ extension KVClient {
 
     /// Adds a user.
     ///
-    /// - Parameter password: nil for a user that authenticates only with a client certificate.
+    /// - Parameters:
+    ///   - name: the new user's name.
+    ///   - password: nil for a user that authenticates only with a client certificate.
     @discardableResult
     public func userAdd(
         _ name: String, password: String?

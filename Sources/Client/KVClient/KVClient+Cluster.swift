@@ -28,7 +28,9 @@ extension KVClient {
 
     /// Adds a member, which must then be started with these peer URLs.
     ///
-    /// - Parameter isLearner: whether the member has no vote until it is promoted.
+    /// - Parameters:
+    ///   - peerURLs: the URLs at which the other members reach it.
+    ///   - isLearner: whether the member has no vote until it is promoted.
     public func memberAdd(
         peerURLs: [String], isLearner: Bool = false
     ) async throws(KVClientError) -> Etcd.MemberAddResponse {
@@ -97,7 +99,9 @@ extension KVClient {
 
     /// Returns the hash of the store of the member at an endpoint.
     ///
-    /// - Parameter revision: the last revision to include; 0 for the latest.
+    /// - Parameters:
+    ///   - endpoint: an index into `endpoints`.
+    ///   - revision: the last revision to include; 0 for the latest.
     public func hashKV(
         at endpoint: Int, revision: Int64 = 0
     ) async throws(KVClientError) -> Etcd.HashKVResponse {

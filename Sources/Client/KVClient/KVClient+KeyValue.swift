@@ -104,7 +104,9 @@ extension KVClient {
 
     /// Discards the revision history before a revision.
     ///
-    /// - Parameter physical: whether to wait until the compaction has finished.
+    /// - Parameters:
+    ///   - revision: the oldest revision that stays readable.
+    ///   - physical: whether to wait until the compaction has finished.
     public func compact(
         _ revision: Int64, physical: Bool = false
     ) async throws(KVClientError) -> Etcd.CompactionResponse {

@@ -39,7 +39,9 @@ extension KVClient {
 
     /// Reads a lease's remaining time to live.
     ///
-    /// - Parameter keys: whether to list the attached keys too.
+    /// - Parameters:
+    ///   - id: the lease ID.
+    ///   - keys: whether to list the attached keys too.
     /// - Returns: the response, whose TTL is -1 if the lease does not exist.
     public func leaseTimeToLive(
         _ id: Int64, keys: Bool = false

@@ -54,7 +54,11 @@ extension KVClient {
     /// lock is released when `body` returns, or within `ttlSeconds` if the process dies. If the
     /// lock is lost, this cancels `body` and throws `LockLostError`.
     ///
-    /// - Parameter value: the value of the lock's key, which other clients can read.
+    /// - Parameters:
+    ///   - name: the lock's name, which is the prefix of its keys.
+    ///   - value: the value of the lock's key, which other clients can read.
+    ///   - ttlSeconds: how long the lock outlives a holder that has crashed.
+    ///   - body: the work that the lock protects.
     public func withLock<Value: Sendable>(
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (LockHandle) async throws -> Value

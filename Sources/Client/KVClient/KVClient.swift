@@ -144,7 +144,9 @@ public final class KVClient: Sendable {
 
     /// Creates a client. It connects on the first request.
     ///
-    /// - Parameter eventLoops: runs the connections; by default, the process's shared group.
+    /// - Parameters:
+    ///   - configuration: the endpoints, timeouts and credentials.
+    ///   - eventLoops: runs the connections; by default, the process's shared group.
     public init(
         _ configuration: KVClientConfiguration,
         eventLoops: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton

@@ -40,6 +40,7 @@ public actor LeaseSession {
     /// Creates an idle session.
     ///
     /// - Parameters:
+    ///   - client: the client that grants and renews the lease.
     ///   - ttlSeconds: how long the lease survives without a renewal.
     ///   - onChange: called on every state change. It must not block.
     ///   - register: writes the keys that are attached to the lease.

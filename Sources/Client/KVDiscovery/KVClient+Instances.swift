@@ -46,6 +46,7 @@ extension KVClient {
     /// client.instances(of: "web")`.
     ///
     /// - Parameters:
+    ///   - service: the service's name.
     ///   - keys: the layout of the instance keys.
     ///   - cachePath: a file that caches the last list, for startup while no endpoint is reachable.
     public func instances(

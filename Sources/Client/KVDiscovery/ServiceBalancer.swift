@@ -59,7 +59,9 @@ public final class ServiceBalancer: Sendable {
     /// Calls `body` with an instance, and with the next one whenever it throws. After the last
     /// pass, rethrows the last error.
     ///
-    /// - Parameter key: the hash key for `consistentHash`.
+    /// - Parameters:
+    ///   - key: the hash key for `consistentHash`.
+    ///   - body: sends the request to the chosen instance.
     public func withInstance<Value: Sendable>(
         key: String = "", _ body: (ServiceInstance) async throws -> Value
     ) async throws -> Value {

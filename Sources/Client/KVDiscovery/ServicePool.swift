@@ -89,6 +89,7 @@ public struct ServicePool: Sendable {
     /// - Parameters:
     ///   - key: the hash key for `consistentHash`, such as a client's address.
     ///   - tried: the IDs of the instances that this request has already tried.
+    ///   - now: the current time, for the circuit breakers.
     public mutating func take(
         key: String = "", without tried: Set<String> = [], at now: ContinuousClock.Instant = .now
     ) -> ServiceInstance? {

@@ -53,8 +53,10 @@ public enum RolloutTarget: Equatable, Sendable, CustomStringConvertible {
 
     /// Whether the target includes a subscriber.
     ///
-    /// - Parameter salt: differs for each rollout, so that the canaries are not always the same
-    ///   subscribers.
+    /// - Parameters:
+    ///   - subscriber: the subscriber to test.
+    ///   - salt: differs for each rollout, so that the canaries are not always the same
+    ///     subscribers.
     public func includes(_ subscriber: Subscriber, salt: String) -> Bool {
         switch self {
         case .share(let share):

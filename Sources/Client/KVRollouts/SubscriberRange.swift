@@ -173,6 +173,8 @@ extension KVClient {
     /// Returns a range as a subscriber sees it during rollouts, followed by its changes.
     ///
     /// - Parameters:
+    ///   - range: the keys to watch.
+    ///   - subscriber: the identity that rollouts select.
     ///   - reports: the subscriber's status reporter; nil to report nothing.
     ///   - rolloutsDenied: called if the client may not read rollouts, and so sees only stable
     ///     values.

@@ -96,7 +96,10 @@ public actor SubscriberStatusReporter {
 
     /// Creates a reporter.
     ///
-    /// - Parameter range: the key prefix, which identifies the configuration to operators.
+    /// - Parameters:
+    ///   - client: the client that writes the reports.
+    ///   - subscriber: the identity to report for.
+    ///   - range: the key prefix, which identifies the configuration to operators.
     public init(_ client: KVClient, of subscriber: Subscriber, range: String) {
         self.client = client
         report = SubscriberStatus(subscriber: subscriber, range: range)
@@ -145,7 +148,9 @@ public actor SubscriberStatusReporter {
     /// The rollouts that were new in that revision stop, unless they continue on failure. Rollouts
     /// that it had already applied are not blamed for later changes.
     ///
-    /// - Parameter revision: the revision that failed; by default, the latest delivered.
+    /// - Parameters:
+    ///   - reason: the cause, which operators see.
+    ///   - revision: the revision that failed; by default, the latest delivered.
     public func reportFailure(
         _ reason: String, at revision: Int64 = .max
     ) async throws(KVClientError) {
