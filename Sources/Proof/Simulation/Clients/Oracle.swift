@@ -300,7 +300,8 @@ public struct Oracle {
                         || error == SimulatedValidator.rejection
                 else {
                     throw Violation(
-                        "Oracle", "\(request.summary) was rejected with \(error), but has no log entry")
+                        "Oracle",
+                        "\(request.summary) was rejected with \(error), but has no log entry")
                 }
                 return
             }
