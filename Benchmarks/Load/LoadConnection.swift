@@ -142,12 +142,12 @@ final class LoadConnection: ChannelInboundHandler {
             case .message(let stream, let tag, let message):
                 core.engine.consume(stream, bytes: message.count + 5)
                 receiver.receive(message, tag: tag, at: time, on: self)
-            case .finished(let tag, .answered(let status, _)):
+            case .finished(let tag, .responded(let status, _)):
                 let failure = status.code == .ok ? nil : "\(status.code): \(status.message)"
                 receiver.finish(tag: tag, failure: failure, on: self)
             case .finished(let tag, .failed(let error)):
                 receiver.finish(tag: tag, failure: "\(error.status.message)", on: self)
-            case .drained, .settled, .pingAnswered: break
+            case .drained, .settingsReceived, .pingAcknowledged: break
             case .draining: lose("the server sent GOAWAY")
             case .failed(let error): lose("the server violated the protocol: \(error.reason)")
             }

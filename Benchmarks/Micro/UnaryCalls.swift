@@ -16,7 +16,7 @@ struct UnaryCalls {
         var blocks = RequestBlocks(
             authority: "127.0.0.1:2379", isSecure: false, userAgent: "kvmicro")
         let message = Parts.put
-        var answered = 0
+        var completed = 0
         for _ in 0..<count / Self.batch {
             for _ in 0..<Self.batch {
                 guard let stream = client.engine.openStream(tag: 0) else {
@@ -33,10 +33,10 @@ struct UnaryCalls {
             try serve(&server)
             server.engine.pump()
             client.engine.receive(server.engine.takeOutbound(), nowNanoseconds: 0)
-            answered += try finish(&client)
+            completed += try finish(&client)
         }
-        guard answered == count / Self.batch * Self.batch else {
-            throw Failure(reason: "\(answered) of \(count) requests got a response")
+        guard completed == count / Self.batch * Self.batch else {
+            throw Failure(reason: "\(completed) of \(count) requests got a response")
         }
     }
 
@@ -53,12 +53,12 @@ struct UnaryCalls {
     }
 
     private func finish(_ client: inout ClientCore) throws -> Int {
-        var answered = 0
+        var completed = 0
         while true {
             switch client.nextEvent() {
-            case .needsBytes: return answered
+            case .needsBytes: return completed
             case .message(let id, _, let bytes): client.engine.consume(id, bytes: bytes.count + 5)
-            case .finished(_, .answered(let status, _)) where status.code == .ok: answered += 1
+            case .finished(_, .responded(let status, _)) where status.code == .ok: completed += 1
             case .finished(_, let outcome): throw Failure(reason: "\(outcome)")
             case .failed(let error): throw Failure(reason: error.reason)
             default: break
