@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Lists what no simulated world enters: functions, and branches of others, of consensus, map, log and replica.
-#   Scripts/sim-coverage.sh                 the gate's worlds; 5 minutes, the first time
-#   Scripts/sim-coverage.sh --seeds 5000    more of them
-# What Scripts/unentered.txt gives a reason for is left out.
+# Lists the functions and branches of consensus, store, log and replica that no simulation run executes.
+#   Scripts/sim-coverage.sh                 the seeds of CI; takes 5 minutes the first time
+#   Scripts/sim-coverage.sh --seeds 5000    more seeds
+# Code for which Scripts/unentered.txt gives a reason is omitted.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 case "${1-}" in -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;; esac
