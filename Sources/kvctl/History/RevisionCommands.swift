@@ -85,6 +85,8 @@ struct RollbackCommand: AsyncParsableCommand {
     @Flag(help: "Print the diff without writing.")
     var dryRun = false
 
+    @OptionGroup var atomicity: AtomicOption
+
     @OptionGroup var change: ChangeOptions
 
     @OptionGroup var globals: GlobalOptions
@@ -117,14 +119,16 @@ struct RollbackCommand: AsyncParsableCommand {
         }
         try await StoredRules.check(difference.newValues, client)
         try change.check(keyCount: difference.items.count)
+        var plan: RollbackPlan = RollbackPlan(difference.items, atomicity)
         guard !dryRun else {
+            try await plan.rehearse(try globals.makeClient())
             return Output.note(
                 "kvctl: dry run; nothing was changed, but "
                     + "\(Words.count(difference.items.count, "key")) would be rolled back"
             )
         }
         let writer = try await ChangeWriter(client, change)
-        let revision = try await RollbackPlan(difference.items).execute(writer, globals)
+        let revision = try await plan.execute(writer, globals)
         Output.write(
             globals.printer.awaitingConfirmation(of: writer).result(
                 "rolled back \(Words.count(difference.items.count, "key")) to revision \(target.revision)",

@@ -30,86 +30,73 @@ extension StateDifference {
 
 /// Restores a past state, in one transaction if it fits.
 struct RollbackPlan {
-    private let steps: [[StateDifference.Item]]
+    private var changeset: Changeset<KeyWrite>
 
     /// - Parameter items: the differences from the current state to the target.
-    init(_ items: [StateDifference.Item]) {
-        steps = Batches.of(items) { $0.key.count + ($0.new?.value.count ?? 0) }
+    init(_ items: [StateDifference.Item], _ atomicity: AtomicOption) {
+        // A transaction fails if one of its keys has changed since the diff was printed.
+        let writes: [KeyWrite] = items.map {
+            KeyWrite(key: $0.key, value: $0.new?.value, expectedRevision: $0.old?.modRevision ?? 0)
+        }
+        changeset = Changeset(writes, atomicity) { $0.key.count + ($0.value?.count ?? 0) }
     }
 
-    /// Runs the batches and prints the progress. Returns the last revision.
-    func execute(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws -> Int64 {
-        var hasBegun = false
+    /// Warns, or fails with `--atomic`, if the change needs batches. Writes nothing.
+    mutating func rehearse(_ client: KVClient) async throws {
+        guard changeset.items.count > 1 else { return }
         do {
-            return try await execute(writer) { done, count in
-                hasBegun = true
-                if count > 1 { Output.note("kvctl: wrote batch \(done) of \(count)") }
+            _ = try await changeset.sendWhole {
+                try await client.txn(Etcd.TxnRequest(rehearsing: $0))
             }
-        } catch {
-            if hasBegun { writer.printConfirmationHint(globals) }
-            throw error
+        } catch is KVClientError {
+            // A user who may only read can still preview the change.
         }
     }
 
-    /// Runs the batches in order. Returns the last revision.
-    ///
-    /// - Parameter done: called after each batch, with its number and the total.
-    func execute(_ writer: ChangeWriter, done: (Int, Int) -> Void) async throws -> Int64 {
-        var revision: Int64 = 0
-        for (index, step) in steps.enumerated() {
-            let response = try await writing(check: "kvctl history \(text(step[0].key))") {
-                () throws(KVClientError) in
-                try await writer.txn(Self.request(step))
+    /// Writes the change, and returns its last revision.
+    mutating func execute(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws -> Int64 {
+        let whole: Int64? = try await changeset.sendWhole {
+            try await Self.commit($0, writer, progress: "nothing was written")
+        }
+        if let whole { return whole }
+        let total: Int = changeset.items.count
+        var (revision, count): (Int64, Int) = (0, 0)
+        var progress: String = "nothing was written"
+        do {
+            try await changeset.sendBatches { batch, _ in
+                revision = try await Self.commit(batch, writer, progress: progress)
+                count += batch.count
+                let last: String = Self.text(batch[batch.count - 1].key)
+                progress = "\(count) of \(total) keys were written, up to \(last)"
+                Output.note("kvctl: wrote \(count) of \(total) keys")
             }
-            guard response.succeeded else {
-                throw await failure(at: index, of: step, writer.client)
-            }
-            revision = response.header.revision
-            done(index + 1, steps.count)
+        } catch {
+            if count > 0 { writer.printConfirmationHint(globals) }
+            throw error
         }
         return revision
     }
 
-    private func text(_ key: Data) -> String { String(rawBytes: [UInt8](key)).shellQuoted }
+    private static func text(_ key: Data) -> String { String(rawBytes: [UInt8](key)).shellQuoted }
 
-    /// Builds a transaction that fails if a key has changed since the diff was printed.
-    private static func request(_ step: [StateDifference.Item]) -> Etcd.TxnRequest {
-        var request = Etcd.TxnRequest()
-        for item in step {
-            var compare = Etcd.Compare()
-            (compare.key, compare.target, compare.result) = (item.key, .mod, .equal)
-            compare.modRevision = item.old?.modRevision ?? 0
-            request.compare.append(compare)
-            var operation = Etcd.RequestOp()
-            if let pair = item.new {
-                operation.requestPut.key = item.key
-                operation.requestPut.value = pair.value
-            } else {
-                operation.requestDeleteRange.key = item.key
-            }
-            request.success.append(operation)
+    /// Runs one transaction, and returns its revision.
+    ///
+    /// - Parameter progress: what earlier transactions have written, for the error of a conflict.
+    private static func commit(
+        _ writes: [KeyWrite], _ writer: ChangeWriter, progress: String
+    ) async throws -> Int64 {
+        let response = try await writing(check: "kvctl history \(text(writes[0].key))") {
+            () throws(KVClientError) in
+            try await writer.txn(Etcd.TxnRequest(writes))
         }
-        return request
-    }
-
-    /// The error for a conflict, which names the changed key and the batches already written.
-    private func failure(
-        at index: Int, of step: [StateDifference.Item], _ client: KVClient
-    ) async -> CommandFailure {
-        var changed = "a key"
-        for item in step {
-            guard let now = try? await client.range(.keys(.key([UInt8](item.key)))) else { break }
-            if now.kvs.first?.modRevision ?? 0 != item.old?.modRevision ?? 0 {
-                changed = text(item.key)
-                break
-            }
+        guard !response.succeeded else { return response.header.revision }
+        let now: [Data: Etcd.KeyValue]? = try? await writer.client.pairs(of: writes.map(\.key))
+        let conflict: KeyWrite? = now.flatMap { now in
+            writes.first { now[$0.key]?.modRevision ?? 0 != $0.expectedRevision }
         }
-        let done =
-            index == 0
-            ? "nothing was written"
-            : "\(index) of \(steps.count) batches were written, up to \(text(steps[index - 1].last!.key))"
-        return CommandFailure(
-            "another client changed \(changed) concurrently; \(done). Check kvctl history \(changed), "
-                + "and roll back again")
+        let changed: String = conflict.map { text($0.key) } ?? "a key"
+        throw CommandFailure(
+            "another client changed \(changed) concurrently; \(progress). Check kvctl history "
+                + "\(changed), and roll back again")
     }
 }

@@ -29,6 +29,8 @@ struct UndoCommand: AsyncParsableCommand {
     @Flag(name: .shortAndLong, help: "Skip the confirmation prompt.")
     var yes = false
 
+    @OptionGroup var atomicity: AtomicOption
+
     @OptionGroup var change: ChangeOptions
 
     @OptionGroup var globals: GlobalOptions
@@ -46,13 +48,15 @@ struct UndoCommand: AsyncParsableCommand {
         if globals.writeOut != .json || dryRun { Output.write(printer.difference(difference)) }
         try await StoredRules.check(difference.newValues, client)
         try change.check(keyCount: difference.items.count)
+        var plan: RollbackPlan = RollbackPlan(difference.items, atomicity)
+        if dryRun || asks { try await plan.rehearse(client) }
         guard !dryRun else { return Output.note("kvctl: dry run; nothing was changed") }
         if asks { try ask(difference) }
 
         var reason = change.reason
         if reason.text.isEmpty { reason.text = "undo \(name)" }
         let writer = try await ChangeWriter(try globals.makeClient(reason: reason), change)
-        let revision = try await RollbackPlan(difference.items).execute(writer, globals)
+        let revision = try await plan.execute(writer, globals)
         Output.write(
             printer.awaitingConfirmation(of: writer).result(
                 "reverted \(name): \(difference.summary)",
@@ -91,9 +95,9 @@ struct UndoCommand: AsyncParsableCommand {
         }
         var items: [StateDifference.Item] = []
         for batch in Batches.of(latest.revertible, byteCount: \.kv.value.count) {
-            let found = try await client.readTogether(batch.map { .key([UInt8]($0.kv.key)) })
-            for (change, response) in zip(batch, found.responses) {
-                if let item = try reversal(of: change, now: response.responseRange.kvs.first) {
+            let found: [Data: Etcd.KeyValue] = try await client.pairs(of: batch.map(\.kv.key))
+            for change in batch {
+                if let item = try reversal(of: change, now: found[change.kv.key]) {
                     items.append(item)
                 }
             }

@@ -15,7 +15,7 @@ struct FileTree {
     /// Sorted by path.
     private(set) var files: [File] = []
     /// Entries that are neither directories nor regular files, such as sockets.
-    private(set) var skipped: [[UInt8]] = []
+    private(set) var skipped: Set<[UInt8]> = []
     private(set) var failures: [String] = []
     /// Version-control metadata that was left out.
     private var excluded: [[UInt8]] = []
@@ -55,6 +55,16 @@ struct FileTree {
         var waiting = [Directory(path: [], chain: [Identity(status)])]
         while let next = waiting.popLast() { list(next, in: root, &waiting) }
         files.sort { Self.precedes($0.path, $1.path) }
+    }
+
+    /// Whether a file at this relative path would be left out, itself or with a parent.
+    func skips(_ components: [[UInt8]]) -> Bool {
+        var path: [UInt8] = []
+        return components.contains { name in
+            path = Self.join(path, name)
+            return skipped.contains(path)
+                || !includesVersionControl && Self.versionControlNames.contains(name)
+        }
     }
 
     /// A note about the skipped version-control metadata; nil if there was none.
@@ -102,7 +112,7 @@ struct FileTree {
             }
             waiting.append(Directory(path: child, chain: directory.chain + [identity]))
         case S_IFREG: files.append(File(path: child, byteCount: Int(status.st_size)))
-        default: skipped.append(child)
+        default: skipped.insert(child)
         }
     }
 

@@ -11,12 +11,14 @@ struct ImportCommand: AsyncParsableCommand {
         commandName: "import", abstract: "Import the files in a directory as keys.",
         discussion: """
             Each key is the prefix plus the file's relative path, and its value is the file's \
-            exact content. Prints the diff ("+" added, "~" modified), then writes the keys that \
-            differ. Other keys are kept, and symbolic links are followed. A prefix that ends in a \
-            letter or digit gets a trailing slash: "config" means "config/". If any value fails \
-            validation, nothing is written.
+            exact content. Prints the diff ("+" added, "~" modified, "-" deleted), then writes the \
+            keys that differ: in one transaction if they fit, and otherwise in batches, after a \
+            warning. Other keys are kept, unless --prune deletes them. Symbolic links are \
+            followed. A prefix that ends in a letter or digit gets a trailing slash: "config" \
+            means "config/". If any value fails validation, nothing is written.
 
               kvctl import ./config --prefix config/ --dry-run
+              kvctl import ./config --prefix config/ --prune --atomic
 
             File names that export has escaped are decoded. Version-control metadata, such as \
             .git, is skipped.
@@ -31,45 +33,63 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(help: "Print the diff and what the server would reject, without writing.")
     var dryRun = false
 
+    @Flag(
+        help: """
+            Delete the keys under the prefix that have no file, except reserved keys and keys \
+            attached to a lease.
+            """)
+    var prune: Bool = false
+
+    @Flag(help: "With --prune, delete even if the directory or the prefix looks like a mistake.")
+    var force: Bool = false
+
+    @OptionGroup var atomicity: AtomicOption
+
     @OptionGroup var files: FileTreeOptions
 
     @OptionGroup var change: ChangeOptions
 
     @OptionGroup var globals: GlobalOptions
 
+    func validate() throws {
+        guard prune || !force else { throw ValidationError("--force requires --prune") }
+    }
+
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         let tree = try files.read(folder)
-        var plan = ImportPlan(directory: folder.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
-        try await plan.compare(tree.files, with: client)
-        for failure in plan.failures { Output.printError(failure) }
-        Self.show(plan, globals.printer)
+        let plan: ImportPlan = try await plan(tree, client)
         try await StoredRules.check(
             plan.changes.lazy.compactMap { change in
-                (try? plan.content(change)).map { (change.key, [UInt8]($0)) }
+                (try? plan.write(for: change).value).map { (change.key, [UInt8]($0)) }
             }, client)
         try change.check(keyCount: plan.changes.count)
         // A dry run needs no lease for a confirmed commit.
         let changes = dryRun ? ChangeWriter(client) : try await ChangeWriter(client, change)
         let writer = ImportWriter(changes, timeout: globals.connection.commandTimeout.duration)
-        let written = try await dryRun ? check(plan, writer) : write(plan, writer)
+        let written: [ImportPlan.Change] = try await apply(plan, writer)
         let failureCount =
             tree.failures.count + plan.failures.count + plan.changes.count - written.count
-        let newCount = written.count { $0.isNew }
+        let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
         Output.note(
-            "kvctl: \(dryRun ? "would import" : "imported"): \(newCount) new, "
-                + "\(written.count - newCount) changed, \(plan.unchangedCount) unchanged, "
+            "kvctl: \(dryRun ? "would import" : "imported"): "
+                + "\(written.count { $0.kind == .new }) new, "
+                + "\(written.count { $0.kind == .changed }) changed, "
+                + (prune ? "\(deleted.count) deleted, " : "")
+                + "\(plan.unchangedCount) unchanged, "
                 + "\(tree.skipped.count) skipped (not a regular file), \(failureCount) failed")
         if globals.writeOut == .json {
             let printer = globals.printer
-            let counts: [(String, JSON)] = [
+            var members: [(String, JSON)] = Self.json(written)
+            if prune { members.append(("deleted", .array(deleted.map { .base64($0.key) }))) }
+            members += [
                 ("unchanged", .integer(Int64(plan.unchangedCount))),
                 ("skipped", .integer(Int64(tree.skipped.count))),
                 ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
             ]
             Output.write(
                 (written.isEmpty ? printer : printer.awaitingConfirmation(of: changes))
-                    .jsonLine(.object(Self.json(written) + counts)))
+                    .jsonLine(.object(members)))
         }
         if !dryRun, !written.isEmpty { changes.printConfirmationHint(globals) }
         if plan.unchangedCount > 0 {
@@ -77,45 +97,89 @@ struct ImportCommand: AsyncParsableCommand {
                 below: plan.prefix.bytes, except: changes.lease, globals, client)
         }
         if failureCount > 0 {
-            throw CommandFailure("could not import \(Words.count(failureCount, "file"))")
+            let noun: String = prune ? "change" : "file"
+            throw CommandFailure("could not import \(Words.count(failureCount, noun))")
         }
+    }
+
+    /// Compares the directory with the store, and prints the diff.
+    private func plan(_ tree: FileTree, _ client: KVClient) async throws -> ImportPlan {
+        var plan = ImportPlan(directory: folder.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
+        try await plan.compare(tree.files, with: client)
+        for failure in plan.failures { Output.printError(failure) }
+        // An unreadable directory would look like deleted files.
+        if prune || atomicity.atomic, !tree.failures.isEmpty || !plan.failures.isEmpty {
+            throw CommandFailure(
+                "some files could not be read, so nothing was written; fix or remove them, or omit "
+                    + (prune ? "--prune" : "--atomic"))
+        }
+        let pruning: PrunePlan? = prune ? try await PrunePlan(tree, plan.prefix, client) : nil
+        plan.delete(pruning?.stale ?? [])
+        Self.show(plan, globals.printer)
+        pruning?.noteExemptions(globals.printer)
+        if !force { try pruning?.checkPlausible(directory: folder) }
+        return plan
     }
 
     /// The new and the changed keys.
     static func json(_ changes: [ImportPlan.Change]) -> [(String, JSON)] {
-        [("new", true), ("changed", false)].map { name, isNew in
-            (name, .array(changes.filter { $0.isNew == isNew }.map { .base64($0.key) }))
+        [("new", ImportPlan.Change.Kind.new), ("changed", .changed)].map { name, kind in
+            (name, .array(changes.filter { $0.kind == kind }.map { .base64($0.key) }))
         }
     }
 
-    /// Prints the new and changed keys. JSON output lists them with the result instead.
+    /// Prints the keys that change. JSON output lists them with the result instead.
     static func show(_ plan: ImportPlan, _ printer: Printer) {
         guard printer.format != .json else { return }
         var output = BufferedOutput()
         for change in plan.changes {
             let key = printer.cell(Data(change.key))
-            output.line(
-                change.isNew
-                    ? Style.added("+ \(key)", on: 1) : Style.changed("~ \(key)", on: 1))
+            switch change.kind {
+            case .new: output.line(Style.added("+ \(key)", on: 1))
+            case .changed: output.line(Style.changed("~ \(key)", on: 1))
+            case .deleted: output.line(Style.removed("- \(key)", on: 1))
+            }
         }
         output.flush()
     }
 
-    /// - Returns: the changes that the server would accept.
-    private func check(_ plan: ImportPlan, _ writer: ImportWriter) async -> [ImportPlan.Change] {
+    /// - Returns: the changes that were written, or in a dry run would be.
+    private func apply(
+        _ plan: ImportPlan, _ writer: ImportWriter
+    ) async throws -> [ImportPlan.Change] {
+        guard let first = plan.changes.first else { return [] }
+        var changeset: Changeset = Changeset(plan.changes, atomicity) {
+            $0.key.count + $0.byteCount
+        }
+        do {
+            let send = dryRun ? writer.rehearse : writer.writeTogether
+            if try await changeset.sendWhole({ try await send($0, plan) }) != nil {
+                return plan.changes
+            }
+        } catch let error as KVClientError {
+            let others: Int = plan.changes.count - 1
+            let more: String = others > 0 ? " and \(others) more in the same transaction" : ""
+            Output.printError("\(String(rawBytes: first.key))\(more): \(error)")
+            return []
+        }
+        return try await dryRun ? checkBatches(plan, writer) : writeBatches(plan, writer)
+    }
+
+    private func checkBatches(
+        _ plan: ImportPlan, _ writer: ImportWriter
+    ) async -> [ImportPlan.Change] {
         let refusals = await writer.rejections(of: plan)
         for failure in refusals.compactMap(\.failure) { Output.printError(failure) }
         let refused = Set(refusals.map(\.change.key))
-        return plan.changes.filter { !refused.contains($0.key) }
+        return plan.changes.filter { $0.isDeletion ? refused.isEmpty : !refused.contains($0.key) }
     }
 
-    /// - Returns: the changes that were written.
-    private func write(
+    private func writeBatches(
         _ plan: ImportPlan, _ writer: ImportWriter
     ) async throws -> [ImportPlan.Change] {
         var written: [ImportPlan.Change] = []
         var progress = ProgressLine()
-        try await writer.write(plan) { change, failure in
+        try await writer.writeBatches(plan) { change, failure in
             if let failure {
                 progress.interrupt { Output.printError(failure) }
             } else {

@@ -3,13 +3,25 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// The files that an import must write, because their content differs from the store.
+/// The files that an import must write, because their content differs from the store, and the keys
+/// that it must delete.
 struct ImportPlan {
     struct Change: Equatable, Sendable {
-        let file: [UInt8]
+        enum Kind: Equatable {
+            case new
+            case changed
+            /// The key has no file, and was last modified at this revision.
+            case deleted(revision: Int64)
+        }
+
         let key: [UInt8]
-        let byteCount: Int
-        let isNew: Bool
+        let kind: Kind
+        /// Nil for a deletion.
+        var file: [UInt8]?
+        /// The size of the value.
+        var byteCount: Int = 0
+
+        var isDeletion: Bool { file == nil }
     }
 
     /// A file with its key.
@@ -61,18 +73,18 @@ struct ImportPlan {
         _ sources: [Source], in directory: [UInt8], with client: KVClient
     ) async throws -> Comparison {
         var result = Comparison()
-        let stored = try await client.values(of: sources.map(\.key))
+        let stored = try await client.pairs(of: sources.map { Data($0.key) })
         for source in sources {
             do throws(CommandFailure) {
                 let content = try FileIO.read(FileTree.join(directory, source.file.path))
-                let present = stored[Data(source.key)]
+                let present = stored[Data(source.key)]?.value
                 if let present, present.elementsEqual(content) {
                     result.unchangedCount += 1
                 } else {
                     result.changes.append(
                         Change(
-                            file: source.file.path, key: source.key, byteCount: content.count,
-                            isNew: present == nil))
+                            key: source.key, kind: present == nil ? .new : .changed,
+                            file: source.file.path, byteCount: content.count))
                 }
             } catch {
                 result.failures.append(error.text)
@@ -81,7 +93,21 @@ struct ImportPlan {
         return result
     }
 
-    func content(_ change: Change) throws(CommandFailure) -> [UInt8] {
-        try FileIO.read(FileTree.join(directory, change.file))
+    /// Adds deletions, after the other changes.
+    mutating func delete(_ pairs: [Etcd.KeyValue]) {
+        changes += pairs.map {
+            Change(key: [UInt8]($0.key), kind: .deleted(revision: $0.modRevision))
+        }
+    }
+
+    /// Reads a change's file. A deletion applies only if the key is unchanged, because another
+    /// client may have claimed it since.
+    func write(for change: Change) throws(CommandFailure) -> KeyWrite {
+        var write: KeyWrite = KeyWrite(key: Data(change.key))
+        if case .deleted(let revision) = change.kind { write.expectedRevision = revision }
+        if let file = change.file {
+            write.value = Data(try FileIO.read(FileTree.join(directory, file)))
+        }
+        return write
     }
 }

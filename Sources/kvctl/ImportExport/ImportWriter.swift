@@ -4,7 +4,7 @@ import FoundationEssentials
 import KVClient
 import Settings
 
-/// Writes the changes of an import in concurrent batches.
+/// Writes the changes of an import, in one transaction or in concurrent batches.
 struct ImportWriter: Sendable {
     /// A change, and its error message if it failed.
     typealias Result = (change: ImportPlan.Change, failure: String?)
@@ -17,19 +17,7 @@ struct ImportWriter: Sendable {
         var condition: (compare: Etcd.Compare, otherwise: String)?
     }
 
-    private struct Pair: Sendable {
-        let change: ImportPlan.Change
-        /// The destination key.
-        let key: [UInt8]
-        let value: [UInt8]
-
-        var put: Etcd.RequestOp {
-            var operation = Etcd.RequestOp()
-            operation.requestPut.key = Data(key)
-            operation.requestPut.value = Data(value)
-            return operation
-        }
-    }
+    private typealias Pair = (change: ImportPlan.Change, write: KeyWrite)
 
     /// The number of attempts for a batch that fails transiently or has an unknown outcome.
     private static let maxAttempts = 6
@@ -46,14 +34,41 @@ struct ImportWriter: Sendable {
         self.timeout = timeout
     }
 
-    /// - Parameter done: called with the result of each change.
-    func write(_ plan: ImportPlan, done: (Result) -> Void) async throws {
-        let batches = Batches.of(plan.changes, byteCount: \.byteCount)
-        try await Batches.forEach(batches) { changes in
-            await write(changes, of: plan)
-        } take: { results in
-            for result in results { done(result) }
+    /// Writes all of these changes in one transaction, or none of them.
+    func writeTogether(_ changes: [ImportPlan.Change], of plan: ImportPlan) async throws {
+        if let failure = try await commit(changes.map { try write(for: $0, of: plan) }) {
+            throw CommandFailure("\(failure); nothing was written")
         }
+    }
+
+    /// Throws what the server would answer to `writeTogether`, without writing.
+    func rehearse(_ changes: [ImportPlan.Change], of plan: ImportPlan) async throws {
+        let writes: [KeyWrite] = try changes.map { try write(for: $0, of: plan) }
+        _ = try await writer.txn(Etcd.TxnRequest(rehearsing: writes))
+    }
+
+    /// Deletions come last, and only if all files were written: a file may have been renamed.
+    ///
+    /// - Parameter done: called with the result of each change that was attempted.
+    func writeBatches(_ plan: ImportPlan, done: (Result) -> Void) async throws {
+        var hasFailed: Bool = false
+        for isDeletion in [false, true] where !hasFailed {
+            let changes: [ImportPlan.Change] = plan.changes.filter { $0.isDeletion == isDeletion }
+            try await Batches.forEach(Batches.of(changes, byteCount: \.byteCount)) { changes in
+                await write(changes, of: plan)
+            } take: { results in
+                hasFailed = hasFailed || results.contains { $0.failure != nil }
+                for result in results { done(result) }
+            }
+        }
+    }
+
+    private func write(
+        for change: ImportPlan.Change, of plan: ImportPlan
+    ) throws(CommandFailure) -> KeyWrite {
+        var write: KeyWrite = try plan.write(for: change)
+        write.key = Data(destination.place(change.key))
+        return write
     }
 
     private func write(_ changes: [ImportPlan.Change], of plan: ImportPlan) async -> [Result] {
@@ -61,10 +76,7 @@ struct ImportWriter: Sendable {
         var results: [Result] = []
         for change in changes {
             do throws(CommandFailure) {
-                pairs.append(
-                    Pair(
-                        change: change, key: destination.place(change.key),
-                        value: try plan.content(change)))
+                pairs.append((change, try write(for: change, of: plan)))
             } catch {
                 results.append((change, error.text))
             }
@@ -76,7 +88,7 @@ struct ImportWriter: Sendable {
     private func write(_ pairs: ArraySlice<Pair>) async -> [Result] {
         guard !pairs.isEmpty else { return [] }
         do throws(KVClientError) {
-            let failure = try await writeBatch(pairs)
+            let failure = try await commit(pairs.map(\.write))
             return pairs.map { ($0.change, failure) }
         } catch {
             guard pairs.count > 1, error.isRequestRejected else {
@@ -89,24 +101,21 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// Writes a batch. An import is idempotent, so a write with an unknown outcome is retried if a
-    /// read shows that it was not applied. Returns the condition's message if that fails.
-    private func writeBatch(_ pairs: ArraySlice<Pair>) async throws(KVClientError) -> String? {
+    /// Runs a transaction. An import is idempotent, so a write with an unknown outcome is retried
+    /// if a read shows that it was not applied. Returns a message if a condition fails.
+    private func commit(_ writes: [KeyWrite]) async throws(KVClientError) -> String? {
+        let request: Etcd.TxnRequest = Etcd.TxnRequest(
+            writes, if: destination.condition.map { [$0.compare] } ?? [])
         var tries = 1
         while true {
             do throws(KVClientError) {
                 if tries > 1 {
-                    let stored = try await writer.client.values(of: pairs.map(\.key))
-                    let isDone = pairs.allSatisfy { pair in
-                        stored[Data(pair.key)]?.elementsEqual(pair.value) ?? false
-                    }
-                    if isDone { return nil }
+                    let stored = try await writer.client.pairs(of: writes.map(\.key))
+                    if writes.allSatisfy({ stored[$0.key]?.value == $0.value }) { return nil }
                 }
-                var request = Etcd.TxnRequest()
-                request.success = pairs.map(\.put)
-                if let condition = destination.condition { request.compare = [condition.compare] }
-                return try await writer.txn(request).succeeded
-                    ? nil : destination.condition?.otherwise
+                if try await writer.txn(request).succeeded { return nil }
+                return destination.condition?.otherwise
+                    ?? "another client changed a key that --prune would delete; import again"
             } catch {
                 let isHopeless =
                     error.isRequestRejected || error.cause == EtcdError.noSpace.message
@@ -118,25 +127,14 @@ struct ImportWriter: Sendable {
         }
     }
 
-    /// Finds the changes that the server would reject. It sends them, largest first, in a
-    /// transaction whose condition is always false. Once one is accepted, all smaller ones would be
-    /// too.
+    /// Finds the files that the server would reject even on their own. It rehearses them, largest
+    /// first. Once one is accepted, all smaller ones would be too.
     func rejections(of plan: ImportPlan) async -> [Result] {
         var refusals: [Result] = []
-        for change in plan.changes.sorted(by: { $0.byteCount > $1.byteCount }) {
+        let files: [ImportPlan.Change] = plan.changes.filter { !$0.isDeletion }
+        for change in files.sorted(by: { $0.byteCount > $1.byteCount }) {
             do {
-                let pair = Pair(
-                    change: change, key: destination.place(change.key),
-                    value: try plan.content(change))
-                var never = Etcd.Compare()
-                never.key = Data(change.key)
-                never.target = .version
-                never.result = .less
-                never.version = 0
-                var request = Etcd.TxnRequest()
-                request.compare = [never]
-                request.success = [pair.put]
-                _ = try await writer.txn(request)
+                try await rehearse([change], of: plan)
                 return refusals
             } catch let failure as CommandFailure {
                 refusals.append((change, failure.text))

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import KVClient
 
-/// Groups changes into batches that each fit in one request.
+/// Groups keys into batches that each fit in one request at the default limits.
 enum Batches {
     /// Half of etcd's limit on operations per transaction, and a third of its request size limit.
     private static let maxOperations = 64
@@ -50,17 +50,17 @@ enum Batches {
 }
 
 extension KVClient {
-    /// Reads the values of these keys. Splits the request if the server rejects its size.
-    func values(of keys: [[UInt8]]) async throws(KVClientError) -> [Data: Data] {
+    /// Reads those of these keys that exist. Splits the request if the server rejects its size.
+    func pairs(of keys: [Data]) async throws(KVClientError) -> [Data: Etcd.KeyValue] {
         do throws(KVClientError) {
-            let pairs = try await readTogether(keys.map(KeyRange.key)).responses.flatMap(
+            let pairs = try await readTogether(keys.map { .key([UInt8]($0)) }).responses.flatMap(
                 \.responseRange.kvs)
-            return Dictionary(pairs.map { ($0.key, $0.value) }) { first, _ in first }
+            return Dictionary(pairs.map { ($0.key, $0) }) { first, _ in first }
         } catch {
             guard keys.count > 1, error.isRequestRejected else { throw error }
             let half = keys.count / 2
-            let first = try await values(of: Array(keys[..<half]))
-            let second = try await values(of: Array(keys[half...]))
+            let first = try await pairs(of: Array(keys[..<half]))
+            let second = try await pairs(of: Array(keys[half...]))
             return first.merging(second) { first, _ in first }
         }
     }

@@ -147,6 +147,8 @@ struct RolloutCommand: AsyncParsableCommand {
         @Argument(help: "The key prefix.")
         var prefix: String
 
+        @OptionGroup var atomicity: AtomicOption
+
         @OptionGroup var reason: ReasonOption
 
         @OptionGroup var globals: GlobalOptions
@@ -160,7 +162,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 reason.text = inherited
                 rollouts = Rollouts(try globals.makeClient(reason: reason))
             }
-            let count = try await rollouts.promote(entry)
+            let count = try await rollouts.promote(entry, atomicity)
             Output.write(
                 globals.printer.result(
                     "promoted \(Words.count(count, "value"))",

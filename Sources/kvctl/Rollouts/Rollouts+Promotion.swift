@@ -13,59 +13,62 @@ extension Rollouts {
         let value: Data
         /// The current stable pair.
         let old: Etcd.KeyValue?
+
+        /// A key that is attached to a lease keeps it.
+        var write: KeyWrite {
+            KeyWrite(
+                key: key, value: value, expectedRevision: old?.modRevision ?? 0,
+                keepsLease: old != nil)
+        }
     }
 
     /// Writes the staged values as stable ones, and only then ends the rollout, so that targeted
     /// subscribers see no change.
-    func promote(_ entry: Entry) async throws -> Int {
+    func promote(_ entry: Entry, _ atomicity: AtomicOption) async throws -> Int {
         try Self.checkComplete(entry)
         try Self.checkAccepted(entry)
         try await checkStable(entry)
         let promotions = try await missing(entry)
         try await StoredRules.check(
             promotions.lazy.map { ([UInt8]($0.key), [UInt8]($0.value)) }, client)
-        try await execute(promotions, entry)
+        var changeset: Changeset = Changeset(promotions, atomicity) {
+            $0.key.count + $0.value.count
+        }
+        if try await changeset.sendWhole({ try await commit($0, entry, isLast: true) }) == nil {
+            try await promoteInBatches(changeset, entry)
+        }
         return entry.values.count
     }
 
-    private func execute(_ promotions: [Promotion], _ entry: Entry) async throws {
-        var entry = entry
-        var batches = Batches.of(promotions) { $0.key.count + $0.value.count }
-        if batches.isEmpty { batches = [[]] }
-        if batches.count > 1 {
-            // No subscriber may see a partial promotion. First target all of them, and ignore
-            // failure reports from then on.
-            let conditions = Self.noNewFailures(entry)
-            (entry.rollout.target, entry.rollout.stopsOnFailure) = (.share(100), false)
-            entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
-        }
-        for (index, batch) in batches.enumerated() {
-            var request = Etcd.TxnRequest()
-            request.compare =
-                [Self.isAt(Data(Rollout.recordKey(entry.rollout.prefix)), entry.revision)]
-                + Self.noNewFailures(entry)
-            for change in batch {
-                request.compare.append(Self.isAt(change.key, change.old?.modRevision ?? 0))
-                var put = Etcd.RequestOp()
-                (put.requestPut.key, put.requestPut.value) = (change.key, change.value)
-                // A key that is attached to a lease keeps it.
-                put.requestPut.ignoreLease = change.old != nil
-                request.success.append(put)
+    /// The last transaction also ends the rollout.
+    private func commit(_ promotions: [Promotion], _ entry: Entry, isLast: Bool) async throws {
+        var request: Etcd.TxnRequest = Etcd.TxnRequest(
+            promotions.map(\.write), if: [entry.isUnchanged] + Self.noNewFailures(entry))
+        if isLast { request.success += Self.ending(entry) }
+        try await change(request)
+    }
+
+    private func promoteInBatches(_ changeset: Changeset<Promotion>, _ entry: Entry) async throws {
+        // No subscriber may see a partial promotion. First target all of them, and ignore failure
+        // reports from then on.
+        var entry: Entry = entry
+        let conditions: [Etcd.Compare] = Self.noNewFailures(entry)
+        (entry.rollout.target, entry.rollout.stopsOnFailure) = (.share(100), false)
+        entry.revision = try await put(entry.rollout, over: entry.revision, if: conditions)
+        var count: Int = 0
+        do {
+            try await changeset.sendBatches { batch, isLast in
+                try await commit(batch, entry, isLast: isLast)
+                count += batch.count
             }
-            // End the rollout atomically with the last batch.
-            if index == batches.count - 1 { request.success += Self.ending(entry) }
-            do {
-                try await change(request)
-            } catch let error as CommandFailure where index > 0 {
-                let prefix = String(rawBytes: entry.rollout.prefix).shellQuoted
-                let count = batches[..<index].reduce(0) { $0 + $1.count }
-                throw CommandFailure(
-                    lines: error.lines + [
-                        "  At least \(count) of \(promotions.count) values are already promoted. To "
-                            + "resume: kvctl rollout promote \(prefix). To revert: kvctl rollout abort \(prefix), then "
-                            + "kvctl rollback \(prefix) --to \(entry.revision)"
-                    ], status: error.status)
-            }
+        } catch let error as CommandFailure where count > 0 {
+            let prefix: String = String(rawBytes: entry.rollout.prefix).shellQuoted
+            throw CommandFailure(
+                lines: error.lines + [
+                    "  At least \(count) of \(changeset.items.count) values are already promoted. "
+                        + "To resume: kvctl rollout promote \(prefix). To revert: kvctl rollout "
+                        + "abort \(prefix), then kvctl rollback \(prefix) --to \(entry.revision)"
+                ], status: error.status)
         }
     }
 

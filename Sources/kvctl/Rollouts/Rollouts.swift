@@ -18,6 +18,11 @@ struct Rollouts {
         var readAt: Int64 = 0
 
         var isStopped: Bool { rollout.stopsOnFailure && !failures.isEmpty }
+
+        /// The condition that no other client has widened or ended the rollout.
+        var isUnchanged: Etcd.Compare {
+            .unchanged(Data(Rollout.recordKey(rollout.prefix)), since: revision)
+        }
     }
 
     /// All rollouts and subscriber statuses.
@@ -137,7 +142,7 @@ struct Rollouts {
             let key = String(rawBytes: other.key)
             throw CommandFailure(
                 "a rollout covers only the keys under \(key)/, not \(key) itself; remove the file "
-                    + "\(String(rawBytes: other.file)), and change that key with kvctl put")
+                    + "\(String(rawBytes: other.file ?? [])), and change that key with kvctl put")
         }
         var draft = Entry(rollout: rollout, revision: 0)
         draft.rollout.isDraft = true
@@ -155,12 +160,9 @@ struct Rollouts {
             var failures: [String] = []
             let destination = ImportWriter.Destination(
                 place: Rollout.valueKey,
-                condition: (
-                    Self.isAt(Data(Rollout.recordKey(rollout.prefix)), draft.revision),
-                    "another client has aborted this rollout"
-                ))
+                condition: (draft.isUnchanged, "another client has aborted this rollout"))
             let writer = ImportWriter(ChangeWriter(client), timeout: timeout, to: destination)
-            try await writer.write(plan) { _, failure in
+            try await writer.writeBatches(plan) { _, failure in
                 if let failure { failures.append(failure) }
             }
             // Print each distinct error once.
@@ -205,20 +207,10 @@ struct Rollouts {
     func put(
         _ rollout: Rollout, over revision: Int64, if conditions: [Etcd.Compare] = []
     ) async throws -> Int64 {
-        let key = Data(Rollout.recordKey(rollout.prefix))
-        var request = Etcd.TxnRequest()
-        request.compare = [Self.isAt(key, revision)] + conditions
-        var put = Etcd.RequestOp()
-        (put.requestPut.key, put.requestPut.value) = (key, Data(rollout.stored))
-        request.success = [put]
-        return try await change(request)
-    }
-
-    static func isAt(_ key: Data, _ revision: Int64) -> Etcd.Compare {
-        var compare = Etcd.Compare()
-        (compare.key, compare.target, compare.result) = (key, .mod, .equal)
-        compare.modRevision = revision
-        return compare
+        let record: KeyWrite = KeyWrite(
+            key: Data(Rollout.recordKey(rollout.prefix)), value: Data(rollout.stored),
+            expectedRevision: revision)
+        return try await change(Etcd.TxnRequest([record], if: conditions))
     }
 
     @discardableResult
@@ -249,9 +241,7 @@ struct Rollouts {
     /// Deletes the rollout, so that all subscribers see the stable values.
     func end(_ entry: Entry, with operations: [Etcd.RequestOp]? = nil) async throws {
         var request = Etcd.TxnRequest()
-        request.compare = [
-            Self.isAt(Data(Rollout.recordKey(entry.rollout.prefix)), entry.revision)
-        ]
+        request.compare = [entry.isUnchanged]
         request.success = operations ?? Self.ending(entry)
         try await change(request)
     }

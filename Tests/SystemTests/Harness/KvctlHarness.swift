@@ -7,8 +7,8 @@ struct KvctlHarness {
     let cluster: ProcessCluster
     let client: RawClient
 
-    init(size: Int = 1) async throws {
-        cluster = try ProcessCluster(size: size)
+    init(size: Int = 1, serverArguments: [String] = []) async throws {
+        cluster = try ProcessCluster(size: size, extraArguments: serverArguments)
         try cluster.startAll()
         try await cluster.waitUntilServing()
         client = try await RawClient.connect(port: cluster.clientPorts[0])

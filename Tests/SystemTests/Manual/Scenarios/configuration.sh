@@ -9,6 +9,10 @@ END
 scenario() {
     example import
     cmp new/limit backup/limit
+    kvctl put config/obsolete 1
+    example prune
+    prints "not found" kvctl get config/obsolete
+    has_value config/limit 100
     revision=$(kvctl get config/limit -w json | grep -oP '"mod_revision":\K\d+')
 
     kvctl put /shop/http/port 80

@@ -1,0 +1,94 @@
+import ArgumentParser
+import ClientCommand
+import EtcdWire
+import KVClient
+
+/// The flag of commands that write a `Changeset`.
+struct AtomicOption: ParsableArguments {
+    @Flag(help: "Write nothing unless the whole change fits into one transaction.")
+    var atomic: Bool = false
+}
+
+/// The keys that one command changes. They are written in one transaction if the server accepts
+/// it, and otherwise in batches, after a warning.
+///
+/// A member's limits are settings that the API does not reveal, so the server decides: it rejects
+/// an oversized transaction before it proposes any of it.
+struct Changeset<Item> {
+    /// The highest `--max-request-bytes` of kvserver, above which etcd warns too. A larger change
+    /// is not even assembled, because it may not fit into memory.
+    private static var largestRequestBytes: Int { 10 << 20 }
+
+    let items: [Item]
+    private let byteCount: (Item) -> Int
+    private let mustBeAtomic: Bool
+    /// Whether the change is known to need batches, and the user has been told.
+    private var needsBatches: Bool = false
+
+    init(_ items: [Item], _ option: AtomicOption, byteCount: @escaping (Item) -> Int) {
+        (self.items, mustBeAtomic, self.byteCount) = (items, option.atomic, byteCount)
+    }
+
+    /// Offers all items to the server as one transaction.
+    ///
+    /// - Parameter send: sends the transaction, or a rehearsal of it.
+    /// - Returns: nil if it is too large, after warning of that. With `--atomic`, throws instead.
+    mutating func sendWhole<Response>(
+        _ send: ([Item]) async throws -> Response
+    ) async throws -> Response? {
+        guard !needsBatches else { return nil }
+        guard items.count > 1 else { return try await send(items) }
+        let bytes: Int = items.reduce(0) { $0 + byteCount($1) }
+        var limit: RequestLimit = .bytes
+        if bytes <= Self.largestRequestBytes {
+            do {
+                return try await send(items)
+            } catch let error as KVClientError {
+                guard let exceeded = error.exceededLimit else { throw error }
+                limit = exceeded
+            }
+        }
+        let cause: String =
+            "\(Words.count(items.count, "key")) with \(Printer.size(Int64(bytes))) exceed the server's "
+            + limit.rawValue
+        guard !mustBeAtomic else {
+            throw CommandFailure(
+                "the change cannot be atomic, so nothing was written: \(cause). Change fewer keys "
+                    + "at a time, raise that limit, or omit --atomic")
+        }
+        Output.note(
+            "kvctl: warning: this change is not atomic: \(cause). Readers can see old and new "
+                + "values together between its batches; --atomic refuses such a change")
+        needsBatches = true
+        return nil
+    }
+
+    /// Passes the items to `send` in order, in batches that the server accepts.
+    func sendBatches(_ send: ([Item], _ isLast: Bool) async throws -> Void) async throws {
+        var waiting: [[Item]] = Batches.of(items, byteCount: byteCount).reversed()
+        while let batch = waiting.popLast() {
+            do {
+                try await send(batch, waiting.isEmpty)
+            } catch let error as KVClientError where error.exceededLimit != nil && batch.count > 1 {
+                let half: Int = batch.count / 2
+                waiting += [Array(batch[half...]), Array(batch[..<half])]
+            }
+        }
+    }
+}
+
+/// A server's limit on the size of a transaction, with the flag that sets it in kvserver and etcd.
+private enum RequestLimit: String {
+    case operations = "--max-txn-ops"
+    case bytes = "--max-request-bytes"
+}
+
+extension KVClientError {
+    fileprivate var exceededLimit: RequestLimit? {
+        guard isRequestRejected else { return nil }
+        if cause == EtcdError.tooManyOperations.message { return .operations }
+        // gRPC rejects a message that is too large to be read at all.
+        let isUnread: Bool = kind == .refused(.resourceExhausted)
+        return isUnread || cause == EtcdError.requestTooLarge.message ? .bytes : nil
+    }
+}

@@ -1,0 +1,113 @@
+import Foundation
+import ProcessSupport
+import Testing
+
+@Suite("Atomic import, undo, rollback and promote", .serialized)
+struct AtomicChangeTests {
+    /// A server's flags, and the number and size of the values in a change.
+    struct Case: Sendable {
+        var limits: [String] = []
+        let keyCount: Int
+        var valueBytes: Int = 1
+    }
+
+    /// A cluster whose keys under `app/` consist of "a", and a directory `b` that changes them all.
+    private func start(_ change: Case) async throws -> KvctlHarness {
+        let harness = try await KvctlHarness(serverArguments: change.limits)
+        for name in ["a", "b"] {
+            try FileManager.default.createDirectory(
+                atPath: harness.path(name), withIntermediateDirectories: true)
+            for number in 0..<change.keyCount {
+                try Data(String(repeating: name, count: change.valueBytes).utf8)
+                    .write(to: URL(fileURLWithPath: harness.path("\(name)/\(number)")))
+            }
+        }
+        #expect(try harness.kvctl("import", harness.path("a"), "--prefix", "app").code == 0)
+        return harness
+    }
+
+    /// Runs each of the four commands so that it changes every key, and checks the new values.
+    private func eachCommand(
+        _ harness: KvctlHarness, _ body: (_ arguments: String) async throws -> Void
+    ) async throws {
+        let start: Int64 = try await revision(harness)
+        func run(_ arguments: String, leaving letter: Character) async throws {
+            try await body(arguments)
+            let letters: String = try harness.script(
+                "$KVCTL get app/ --prefix --print-value-only | cut -c1 | sort -u")
+            #expect(letters == "\(letter)\n", "\(arguments)")
+        }
+        try await run("import $DIR/b --prefix app", leaving: "b")
+        try await run("rollback app --to \(start)", leaving: "a")
+        try await run("undo app", leaving: "b")
+        _ = try harness.script("$KVCTL rollout start app --from $DIR/a --to 10%")
+        try await run("rollout promote app", leaving: "a")
+        #expect(try await harness.client.count(prefix: "martlet/rollouts/") == 0)
+    }
+
+    private func revision(_ harness: KvctlHarness) async throws -> Int64 {
+        try await harness.client.status().header.revision
+    }
+
+    /// The messages of a command, followed by its exit code.
+    private func messages(_ arguments: String, _ harness: KvctlHarness) throws -> String {
+        try harness.script("$KVCTL \(arguments) 2>&1 >/dev/null && echo exit 0 || echo exit $?")
+    }
+
+    @Test(
+        "a change within the server's limits is one revision",
+        arguments: [
+            Case(keyCount: 125), Case(keyCount: 3, valueBytes: 400_000),
+            Case(limits: ["--max-txn-ops", "500"], keyCount: 300),
+        ])
+    func fits(change: Case) async throws {
+        let harness = try await start(change)
+        try await eachCommand(harness) { arguments in
+            let before: Int64 = try await revision(harness)
+            if !arguments.hasPrefix("rollout") {
+                let rehearsed = try messages("\(arguments) --dry-run --atomic", harness)
+                #expect(rehearsed.hasSuffix("exit 0\n"), "\(rehearsed)")
+                #expect(try await revision(harness) == before, "\(arguments)")
+            }
+            let text = try messages(arguments, harness)
+            #expect(text.hasSuffix("exit 0\n") && !text.contains("atomic"), "\(text)")
+            #expect(try await revision(harness) == before + 1, "\(arguments)")
+        }
+    }
+
+    @Test(
+        "a larger change warns first, and --atomic refuses it",
+        arguments: [
+            (Case(keyCount: 129), "--max-txn-ops"),
+            (Case(limits: ["--max-txn-ops", "40"], keyCount: 100), "--max-txn-ops"),
+            (Case(keyCount: 4, valueBytes: 400_000), "--max-request-bytes"),
+            // This is so far above the limit that gRPC rejects it.
+            (Case(keyCount: 7, valueBytes: 400_000), "--max-request-bytes"),
+        ])
+    func tooLarge(change: Case, limit: String) async throws {
+        let harness = try await start(change)
+        try await eachCommand(harness) { arguments in
+            let before: Int64 = try await revision(harness)
+            let refused = try messages("\(arguments) --atomic", harness)
+            #expect(refused.hasSuffix("exit 1\n") && refused.contains(limit), "\(refused)")
+            if !arguments.hasPrefix("rollout") {
+                #expect(try messages("\(arguments) --dry-run", harness).contains("not atomic"))
+            }
+            #expect(try await revision(harness) == before, "\(arguments)")
+            let text = try messages(arguments, harness)
+            #expect(text.hasSuffix("exit 0\n"), "\(text)")
+            #expect(text.ranges(of: "not atomic").count == 1, "\(text)")
+        }
+    }
+
+    @Test("an import at exactly the operation limit is atomic, also as a confirmed commit")
+    func atTheLimit() async throws {
+        let harness = try await start(Case(keyCount: 128))
+        let before: Int64 = try await revision(harness)
+        for flags in ["--dry-run", "--confirm-within 1h"] {
+            let text = try messages("import $DIR/b --prefix app --atomic \(flags)", harness)
+            #expect(text.hasSuffix("exit 0\n"), "\(text)")
+        }
+        #expect(try await revision(harness) == before + 1)
+    }
+}
