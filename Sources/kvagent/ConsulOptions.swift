@@ -44,6 +44,11 @@ struct ConsulOptions: ParsableArguments {
             valueName: "name"))
     var hostNames: [String] = []
 
+    @Flag(
+        name: .customLong("consul-rollouts"),
+        help: "Serve the staged values of rollouts that select this node on /v1/kv.")
+    var servesRollouts: Bool = false
+
     /// Nil if the API is disabled.
     ///
     /// - Parameter configKeys: the prefix of definitions, before `{node}` is expanded.
@@ -51,7 +56,7 @@ struct ConsulOptions: ParsableArguments {
         _ settings: AgentSettings, _ client: KVClientConfiguration, configKeys: String
     ) throws(CommandFailure) -> ConsulAccess? {
         guard isEnabled else {
-            guard tokenFile == nil, keyPrefixes.isEmpty, hostNames.isEmpty else {
+            guard tokenFile == nil, keyPrefixes.isEmpty, hostNames.isEmpty, !servesRollouts else {
                 throw .usage("the other --consul-… flags need --consul-api")
             }
             return nil
@@ -83,6 +88,7 @@ struct ConsulOptions: ParsableArguments {
             )
         }
         var access = ConsulAccess()
+        access.servesRollouts = servesRollouts
         if let tokenFile { access.token = try Self.token(in: tokenFile) }
         if !keyPrefixes.isEmpty { access.keyPrefixes = keyPrefixes.filter { $0 != "none" } }
         // Other nodes' definitions can run programs, too.

@@ -92,6 +92,10 @@ struct ChangeSignals<Topic: Hashable> {
 
     mutating func fire(_ topic: Topic) { signals.removeValue(forKey: topic)?.fire() }
 
+    mutating func fireAll(where isAffected: (Topic) -> Bool) {
+        for topic in signals.keys.filter(isAffected) { fire(topic) }
+    }
+
     mutating func fireAll() {
         for signal in signals.values { signal.fire() }
         signals = [:]

@@ -1,33 +1,70 @@
 import EtcdWire
 import KVClient
 
+/// The staged values that a subscriber receives for a range.
+package struct StagedValues: Sendable {
+    /// Under their target keys, and sorted.
+    package var pairs: [Etcd.KeyValue] = []
+    /// The rollouts that supply them.
+    package var rollouts: Set<DeliveredRollout> = []
+    /// The revision at which to read the stable values.
+    package var revision: Int64
+
+    /// No staged values.
+    package init(revision: Int64) { self.revision = revision }
+
+    /// Removes the values of some keys, and the rollouts that supply no others.
+    package mutating func removeAll(where isRemoved: (_ key: [UInt8]) -> Bool) {
+        pairs.removeAll { isRemoved([UInt8]($0.key)) }
+        rollouts = rollouts.filter { rollout in
+            pairs.contains { $0.key.starts(with: rollout.prefix) }
+        }
+    }
+
+    /// Replaces and adds to stable pairs that are sorted by key.
+    package func overlay(_ stable: [Etcd.KeyValue]) -> [Etcd.KeyValue] {
+        guard !pairs.isEmpty else { return stable }
+        let replaced = Set(pairs.map(\.key))
+        return (stable.filter { !replaced.contains($0.key) } + pairs)
+            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+    }
+}
+
 /// One-time reads of what a subscriber sees. They report nothing to the cluster.
 extension KVClient {
-    /// The staged values that a subscriber receives for a range, under their target keys and
-    /// sorted.
+    /// Reads the staged values that a subscriber receives for a range.
     ///
     /// - Parameters:
     ///   - revision: 0 for the latest.
     ///   - rolloutsDenied: called if the client may not read rollouts, and so sees no staged
     ///     values.
-    /// - Returns: also the revision at which to read the stable values.
     package func stagedValues(
         in keys: KeyRange, as subscriber: Subscriber, revision: Int64,
         rolloutsDenied: (KVClientError) -> Void
-    ) async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
-        var request = Etcd.RangeRequest.keys(.prefix(ReservedKeys.rollouts))
-        request.revision = revision
-        let response: Etcd.RangeResponse
+    ) async throws(KVClientError) -> StagedValues {
+        let values: KeyRange = Rollout.valueRange(keys)
+        var request: Etcd.TxnRequest = Etcd.TxnRequest()
+        for range in [.prefix(ReservedKeys.rolloutRecords), .prefix(ReservedKeys.refusals), values]
+        {
+            var operation: Etcd.RequestOp = Etcd.RequestOp()
+            operation.requestRange = .keys(range)
+            operation.requestRange.revision = revision
+            request.success.append(operation)
+        }
+        let response: Etcd.TxnResponse
         do throws(KVClientError) {
-            response = try await range(request)
+            response = try await txn(request)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
             rolloutsDenied(error)
-            return ([], revision)
+            return StagedValues(revision: revision)
         }
         var view = SubscriberView(subscriber, keys)
-        view.replaceRollouts(with: response.kvs)
-        return (view.all(), revision > 0 ? revision : response.header.revision)
+        view.replaceRollouts(with: response.responses.flatMap(\.responseRange.kvs))
+        var staged: StagedValues = StagedValues(
+            revision: revision > 0 ? revision : response.header.revision)
+        (staged.pairs, staged.rollouts) = (view.all(), view.visibleRollouts)
+        return staged
     }
 
     /// A whole range as a subscriber sees it at one revision, sorted by key.
@@ -41,9 +78,7 @@ extension KVClient {
         request.revision = staged.revision
         var response = try await range(request)
         guard !staged.pairs.isEmpty else { return response }
-        let replaced = Set(staged.pairs.map(\.key))
-        response.kvs = (response.kvs.filter { !replaced.contains($0.key) } + staged.pairs)
-            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        response.kvs = staged.overlay(response.kvs)
         response.count = Int64(response.kvs.count)
         return response
     }

@@ -1,5 +1,6 @@
 import EtcdWire
 import JSONCoding
+import KVClient
 
 /// A canary rollout of staged values for the keys under a prefix.
 public struct Rollout: Equatable, Sendable {
@@ -68,6 +69,18 @@ public struct Rollout: Equatable, Sendable {
     /// The key that stores a key's staged value.
     public static func valueKey(_ key: [UInt8]) -> [UInt8] { values + key }
 
+    /// The keys that store the staged values of a range.
+    package static func valueRange(_ range: KeyRange) -> KeyRange {
+        switch range {
+        case .key(let key): .key(values + key)
+        case .prefix(let prefix): .prefix(values + prefix)
+        // As in a request, an end of `\0` means no end.
+        case .from(let start), .range(let start, [0]):
+            .range(values + start, KeyRange.prefixEnd(values))
+        case .range(let start, let end): .range(values + start, values + end)
+        }
+    }
+
     /// The key of a subscriber's failure report. Without a subscriber, the common prefix of the
     /// rollout's reports.
     public static func failureKey(_ prefix: [UInt8], subscriber: String = "") -> [UInt8] {
@@ -114,7 +127,7 @@ public struct Rollout: Equatable, Sendable {
 }
 
 /// The version of a rollout whose values were delivered to a subscriber.
-struct DeliveredRollout: Hashable, Sendable {
+package struct DeliveredRollout: Hashable, Sendable {
     var prefix: [UInt8]
     /// The mod revision of the rollout's record.
     var revision: Int64

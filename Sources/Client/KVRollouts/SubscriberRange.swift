@@ -87,6 +87,7 @@ public struct SubscriberRange: AsyncSequence, Sendable {
             guard hasDeliveredState else {
                 hasDeliveredState = true
                 let pairs = view.all()
+                await followed.reports?.recordRange(followed.range)
                 await followed.reports?.recordDelivery(
                     view.newestRevision, rollouts: view.visibleRollouts, hasChanges: true)
                 return .state(pairs, revision: view.newestRevision)

@@ -1,75 +1,4 @@
-import EtcdWire
-import JSONCoding
 import KVClient
-
-/// A subscriber's status: the revision that it has applied, or why it failed to apply the latest
-/// one.
-public struct SubscriberStatus: Equatable, Sendable {
-    /// The subscriber that reports.
-    public var subscriber: Subscriber
-    /// The prefix or key that it reads.
-    public var range: String
-    /// The applied revision; 0 if there is none yet.
-    public var revision: Int64 = 0
-    /// Whether it has received staged values.
-    public var isInRollout = false
-    /// Why it failed to apply the latest configuration; empty after a success.
-    public var failureReason = ""
-
-    /// The key that stores the status.
-    var key: [UInt8] {
-        ReservedKeys.instances + Array("\(subscriber.name)/\(range)".utf8)
-    }
-
-    var stored: [UInt8] {
-        var members: [(String, JSON)] = [("revision", .integer(revision))]
-        if isInRollout { members.append(("inRollout", .bool(true))) }
-        if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
-        if !subscriber.labels.isEmpty {
-            let labels = subscriber.labels.sorted { $0.key < $1.key }
-            members.append(("labels", .object(labels.map { ($0.key, .string($0.value)) })))
-        }
-        return Array(JSON.object(members).text.utf8)
-    }
-
-    init(subscriber: Subscriber, range: String) {
-        (self.subscriber, self.range) = (subscriber, range)
-    }
-
-    /// Parses a status; nil if the pair is not one.
-    public init?(_ pair: Etcd.KeyValue) {
-        guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
-        let name = String(
-            decoding: pair.key.dropFirst(ReservedKeys.instances.count), as: UTF8.self)
-        guard let slash = name.firstIndex(of: "/") else { return nil }
-        self.init(
-            subscriber: Subscriber(name: String(name[..<slash])),
-            range: String(name[name.index(after: slash)...]))
-        var report = self
-        var reader = JSONReader([UInt8](pair.value), maxDepth: 8)
-        do throws(JSONReader.ParseError) {
-            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
-                switch String(decoding: name, as: UTF8.self) {
-                case "revision":
-                    report.revision =
-                        Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0
-                case "inRollout": report.isInRollout = try reader.readBool()
-                case "refusal":
-                    report.failureReason = String(decoding: try reader.readString(), as: UTF8.self)
-                case "labels":
-                    try reader.readObject { (reader, label) throws(JSONReader.ParseError) in
-                        report.subscriber.labels[String(decoding: label, as: UTF8.self)] = String(
-                            decoding: try reader.readString(), as: UTF8.self)
-                    }
-                default: try reader.skipValue()
-                }
-            }
-        } catch {
-            return nil
-        }
-        self = report
-    }
-}
 
 /// Publishes a subscriber's status under a lease, so that it expires soon after the process stops.
 public actor SubscriberStatusReporter {
@@ -105,7 +34,22 @@ public actor SubscriberStatusReporter {
         report = SubscriberStatus(subscriber: subscriber, range: range)
     }
 
+    /// Creates a reporter for one of several readers under the subscriber's name.
+    package init(
+        _ client: KVClient, of subscriber: Subscriber, range: String, isKey: Bool, reader: String
+    ) {
+        self.client = client
+        var status: SubscriberStatus = SubscriberStatus(subscriber: subscriber, range: range)
+        (status.isKey, status.reader) = (isKey, reader)
+        report = status
+    }
+
     deinit { renewalTask?.cancel() }
+
+    /// Records what the subscriber follows, so that no operator waits for it to apply other keys.
+    func recordRange(_ range: KeyRange) {
+        if case .key = range { report.isKey = true }
+    }
 
     /// Records a delivery to the subscriber.
     ///
@@ -137,10 +81,18 @@ public actor SubscriberStatusReporter {
 
     /// Reports that the subscriber has applied a revision.
     public func reportApplied(revision: Int64) async throws(KVClientError) {
+        try await reportApplied(revision: revision, rollouts: takeRollouts(at: revision))
+    }
+
+    /// Reports an applied revision, and the rollouts that contributed to it.
+    package func reportApplied(
+        revision: Int64, rollouts: Set<DeliveredRollout>
+    ) async throws(KVClientError) {
         report.revision = revision
         report.failureReason = ""
-        accepted = takeRollouts(at: revision)
+        accepted = rollouts
         report.isInRollout = !accepted.isEmpty
+        report.appliedRollouts = accepted.map(\.revision).sorted()
         try await publish()
     }
 

@@ -3,6 +3,7 @@ import ClientCommand
 import FoundationEssentials
 import JSONCoding
 import KVClient
+import KVRollouts
 import Settings
 
 /// `kvctl export`.
@@ -45,8 +46,9 @@ struct ExportCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let (stagedPairs, revision) = try await subscriber.stagedValues(
+        let values: StagedValues = try await subscriber.stagedValues(
             in: .prefix(prefix.rawBytes), revision: rev, client)
+        let (stagedPairs, revision) = (values.pairs, values.revision)
         var staged = Dictionary(stagedPairs.map { ($0.key, $0) }) { $1 }
         let source = try await Source(prefix.rawBytes, client, revision: revision, staged: staged)
         var writer = try DirectoryWriter(folder.rawBytes, includesVersionControl: includeVcs)

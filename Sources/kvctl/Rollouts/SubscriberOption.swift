@@ -47,9 +47,9 @@ struct SubscriberOption: ParsableArguments {
 
     /// The subscriber's staged values, and the revision at which to read the stable ones.
     func stagedValues(in keys: KeyRange, revision: Int64, _ client: KVClient) async throws
-        -> (pairs: [Etcd.KeyValue], revision: Int64)
+        -> StagedValues
     {
-        guard let text else { return ([], revision) }
+        guard let text else { return StagedValues(revision: revision) }
         return try await client.stagedValues(
             in: keys, as: try Self.identity(text), revision: revision,
             rolloutsDenied: Self.warnOfStableValues)

@@ -91,6 +91,31 @@ struct ConsulKeyTests {
         #expect(index.index(of: snapshot(2, at: 12), tree) == 11)
     }
 
+    @Test(
+        "the end of a rollout raises the index above that of the staged value",
+        arguments: [KVSelection.Kind.key, .tree], [false, true])
+    func rolloutEnds(kind: KVSelection.Kind, forgets: Bool) {
+        let selection = KVSelection(key: Array("a/1".utf8), kind: kind)
+        // The stable value is older than the staged one, or the store's latest write.
+        for modified: Int64 in [3, 9] {
+            func stable(at revision: Int64) -> KVSnapshot {
+                KVSnapshot(entries: [(pair("a/1", at: modified), 0)], revision: revision)
+            }
+            var canary: KVSnapshot = stable(at: 9)
+            var values = canary.staged
+            values.pairs = [pair("a/1", "staged", at: 6)]
+            canary.overlay(values)
+            var index = KVIndex(servesRollouts: true)
+            let held: Int64 = index.index(of: canary, selection)
+            #expect(index.index(of: canary, selection) == held)
+            if forgets { index.reset() }
+            var after: Int64 = index.index(of: stable(at: 10), selection)
+            if after < held { after = index.raise(to: stable(at: 10), selection) }
+            #expect(after > held)
+            #expect(index.index(of: stable(at: 11), selection) == after)
+        }
+    }
+
     @Test("the intervals under a prefix hold exactly its exposed keys")
     func scope() {
         let alphabet = ["", "/", "a", "b"]

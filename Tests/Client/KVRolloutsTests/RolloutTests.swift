@@ -127,6 +127,18 @@ struct InstanceViewTests {
         }
     }
 
+    @Test("a rollout that is widened to a subscriber arrives with a new revision")
+    func widened() throws {
+        var view = try view()
+        view.replaceRollouts(with: [pair("martlet/rollouts/values/c/a", "2", 5)])
+        _ = view.applyRollouts([put(record, rollout(.labels(["region": "us"])), 6)])
+        view.applyStable([put("c/b", "2", 7)], revision: 7)
+        _ = view.takeChanges()
+        #expect(view.newestRevision == 7)
+        _ = view.applyRollouts([put(record, rollout(.share(100)), 8)])
+        #expect(view.takeChanges().count == 1 && view.newestRevision == 8)
+    }
+
     @Test("no subscriber receives the values of a draft")
     func draft() throws {
         var view = try view()

@@ -1,6 +1,7 @@
 import JSONCoding
 import KVClient
 import KVDiscovery
+import KVRollouts
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -44,7 +45,9 @@ final class ConsulAPI: Sendable {
         let exposed = ExposedKeys(
             allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
         let store = KVStore(client: client, exposed: exposed)
-        kv = KVRoutes(store: store, queries: KVQueries(store, log: log))
+        let subscriber: Subscriber? =
+            access.servesRollouts ? Subscriber(name: machine.node, labels: settings.labels) : nil
+        kv = KVRoutes(store: store, queries: KVQueries(store, as: subscriber, log: log))
         self.access = access
         self.client = client
         self.registrar = registrar

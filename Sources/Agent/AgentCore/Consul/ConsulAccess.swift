@@ -11,6 +11,8 @@ package struct ConsulAccess: Sendable {
     package var keyPrefixes: [String] = [""]
     /// Prefixes that are never exposed, in addition to `/` and `martlet/`.
     package var hiddenPrefixes: [String] = []
+    /// Whether KV reads return the staged values of the rollouts that select this node.
+    package var servesRollouts: Bool = false
     /// Host names that requests may use, in addition to `localhost` and IP addresses.
     package var hostNames: [String] = []
 

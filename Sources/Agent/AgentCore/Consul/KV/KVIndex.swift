@@ -4,10 +4,28 @@
 /// selection changes. That follows from the results themselves, so it needs no tombstones, and a
 /// watch that lags cannot attach an old index to a new result.
 struct KVIndex {
-    private struct Tracked {
+    /// Differs between two results of a selection if their entries do.
+    private struct Fingerprint: Equatable {
         /// Every put raises the newest revision, and every delete without one lowers the count.
-        var count: Int
-        var newestRevision: Int64
+        let count: Int
+        let newestRevision: Int64
+        /// A hash of the staged entries, which appear and disappear without a new mod revision.
+        let staged: Int
+
+        init(_ snapshot: KVSnapshot) {
+            count = snapshot.entries.count
+            newestRevision = snapshot.entries.lazy.map(\.pair.modRevision).max() ?? 0
+            var hasher: Hasher = Hasher()
+            for pair in snapshot.staged.pairs {
+                hasher.combine([UInt8](pair.key))
+                hasher.combine(pair.modRevision)
+            }
+            staged = hasher.finalize()
+        }
+    }
+
+    private struct Tracked {
+        var fingerprint: Fingerprint
         var index: Int64
         var readRevision: Int64
         /// Reveals a key that was created and deleted between two reads, which another agent may
@@ -21,17 +39,20 @@ struct KVIndex {
 
     private var tracked: [KVSelection: Tracked] = [:]
     private var prefixLengths: Set<Int> = []
+    private let servesRollouts: Bool
+
+    init(servesRollouts: Bool = false) { self.servesRollouts = servesRollouts }
 
     mutating func index(of snapshot: KVSnapshot, _ selection: KVSelection) -> Int64 {
-        let newest = snapshot.entries.lazy.map(\.pair.modRevision).max() ?? 0
+        let current: Int64 = Self.currentIndex(of: snapshot, selection)
         var next = Tracked(
-            count: snapshot.entries.count, newestRevision: newest, index: snapshot.revision,
-            readRevision: snapshot.revision)
-        if let last = tracked[selection] {
-            let isSame = last.count == next.count && last.newestRevision == newest
+            fingerprint: Fingerprint(snapshot), index: current, readRevision: snapshot.revision)
+        let last: Tracked? = tracked[selection]
+        let isSame: Bool = last?.fingerprint == next.fingerprint
+        if let last {
             // Reads can finish out of order.
             guard snapshot.revision >= last.readRevision else {
-                return isSame ? min(last.index, snapshot.revision) : snapshot.revision
+                return isSame ? min(last.index, current) : current
             }
             next.eventRevision = last.eventRevision
             if isSame {
@@ -41,11 +62,38 @@ struct KVIndex {
         } else if tracked.count >= Self.maxSelections {
             reset()
         }
-        // Patroni compares a key's `ModifyIndex` with the index of the response.
-        if selection.kind == .key, next.count == 1 { next.index = newest }
+        if selection.kind == .key, next.fingerprint.count == 1 {
+            let (modified, previous) = (next.fingerprint.newestRevision, last?.index ?? 0)
+            if isSame {
+                next.index = previous
+            } else if snapshot.staged.pairs.isEmpty, !servesRollouts || modified > previous {
+                // Patroni compares a key's `ModifyIndex` with the index of the response. Only a
+                // rollout, whose end restores an older value, needs a higher index.
+                next.index = modified
+            }
+        }
         tracked[selection] = next
         note(selection)
         return next.index
+    }
+
+    /// The index of a snapshot for a client whose index is higher than the one from `index(of:)`.
+    ///
+    /// That client may have staged values of a rollout that has ended without a trace in the store,
+    /// from another agent or from before a restart.
+    mutating func raise(to snapshot: KVSnapshot, _ selection: KVSelection) -> Int64 {
+        let current: Int64 = Self.currentIndex(of: snapshot, selection)
+        if let last = tracked[selection], last.fingerprint == Fingerprint(snapshot) {
+            tracked[selection]?.index = max(last.index, current)
+        }
+        return current
+    }
+
+    /// The highest index that a snapshot can have. A staged key never gets the mod revision of its
+    /// stable value, because that can be its index after the rollout.
+    private static func currentIndex(of snapshot: KVSnapshot, _ selection: KVSelection) -> Int64 {
+        let isTaken: Bool = selection.kind == .key && snapshot.hiddenRevision == snapshot.revision
+        return isTaken ? snapshot.revision - 1 : snapshot.revision
     }
 
     /// Makes `changed` report a selection whose first read has not finished.
@@ -53,8 +101,14 @@ struct KVIndex {
         if selection.kind != .key { prefixLengths.insert(selection.key.count) }
     }
 
-    /// Returns the selections that a change of the key may affect.
+    /// Records a change of a key, and returns the selections that it may affect.
     mutating func changed(_ key: [UInt8], at revision: Int64) -> [KVSelection] {
+        let selections: [KVSelection] = selections(containing: key)
+        for selection in selections { tracked[selection]?.eventRevision = revision }
+        return selections
+    }
+
+    func selections(containing key: [UInt8]) -> [KVSelection] {
         var selections = [KVSelection(key: key, kind: .key)]
         for length in prefixLengths where length <= key.count {
             let prefix = Array(key.prefix(length))
@@ -62,7 +116,6 @@ struct KVIndex {
                 KVSelection(key: prefix, kind: .tree), KVSelection(key: prefix, kind: .names),
             ]
         }
-        for selection in selections { tracked[selection]?.eventRevision = revision }
         return selections
     }
 

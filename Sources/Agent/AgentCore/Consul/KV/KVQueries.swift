@@ -1,4 +1,6 @@
+import EtcdWire
 import KVClient
+import KVRollouts
 import Logging
 
 /// Serves KV reads from the store, and holds their blocking queries.
@@ -16,15 +18,22 @@ actor KVQueries {
 
     /// Without a watch, for lack of permission, queries poll at this interval.
     private static let retryInterval: Duration = .seconds(10)
+    private static let rollouts: KeyRange = .prefix(ReservedKeys.rollouts)
 
     private let store: KVStore
     private let log: Logger
-    private var index: KVIndex = KVIndex()
+    /// The identity whose staged values are served; nil for the stable values.
+    private let subscriber: Subscriber?
+    private let subscriptions: KVSubscriptions?
+    private var index: KVIndex
     private var signals: ChangeSignals<KVSelection> = ChangeSignals()
     /// Reads in flight that queries woken by the same change share.
     private var reads: [KVSelection: (after: ChangeSignal, task: Read)] = [:]
 
-    init(_ store: KVStore, log: Logger) {
+    init(_ store: KVStore, as subscriber: Subscriber?, log: Logger) {
+        self.subscriber = subscriber
+        subscriptions = subscriber.map { KVSubscriptions(store.client, as: $0, log: log) }
+        index = KVIndex(servesRollouts: subscriber != nil)
         self.store = store
         self.log = log
     }
@@ -34,22 +43,42 @@ actor KVQueries {
     ) async throws(KVClientError) -> Reading {
         var reading = try await read(selection)
         // An index that is ahead of the store comes from another cluster.
-        guard options.index <= reading.snapshot.revision else { return reading }
-        while reading.index <= options.index, options.mayWait {
+        while options.index <= reading.snapshot.revision {
+            if subscriber != nil, reading.index < options.index {
+                reading.index = index.raise(to: reading.snapshot, selection)
+            }
+            guard reading.index <= options.index, options.mayWait else {
+                reading.index = max(reading.index, options.index)
+                break
+            }
+            await wait(after: reading, selection, options)
+            guard !Task.isCancelled else { continue }
             let signal = reading.nextChange
-            await signal.wait(until: options.deadline)
-            guard !Task.isCancelled else { break }
             reading = try await signal.hasFired ? read(selection, after: signal) : read(selection)
-            guard options.index <= reading.snapshot.revision else { return reading }
         }
-        reading.index = max(reading.index, options.index)
         return reading
+    }
+
+    private func wait(
+        after reading: Reading, _ selection: KVSelection, _ options: BlockingOptions
+    ) async {
+        let wait: @Sendable () async -> Void = {
+            await reading.nextChange.wait(until: options.deadline)
+        }
+        guard let subscriptions else { return await wait() }
+        await subscriptions.whileWaiting(
+            on: selection, having: reading.snapshot, index: reading.index, wait)
     }
 
     private func read(_ selection: KVSelection) async throws(KVClientError) -> Reading {
         index.note(selection)
         let nextChange = signals.next(selection)
-        let snapshot = try await store.read(selection)
+        var snapshot = try await store.read(selection)
+        if let subscriber {
+            snapshot.overlay(
+                try await store.stagedValues(selection, as: subscriber, revision: snapshot.revision)
+            )
+        }
         return Reading(
             snapshot: snapshot, index: index.index(of: snapshot, selection), nextChange: nextChange)
     }
@@ -78,6 +107,10 @@ actor KVQueries {
             for interval in store.exposed.intervals(under: []) {
                 group.addTask { await self.watch(interval.range) }
             }
+            if let subscriptions {
+                group.addTask { await self.watch(Self.rollouts) }
+                group.addTask { await subscriptions.run() }
+            }
         }
     }
 
@@ -88,13 +121,28 @@ actor KVQueries {
                 try await follow(watch)
             } catch {
                 if !Task.isCancelled {
-                    log.error(
-                        "cannot watch keys, so blocking KV queries fall back to polling: \(error)")
+                    let effect: String =
+                        range == Self.rollouts
+                        ? "rollouts, so KV queries may get only stable values"
+                        : "keys, so blocking KV queries fall back to polling"
+                    log.error("cannot watch \(effect): \(error)")
                 }
                 signals.fireAll()
                 try? await Task.sleep(for: Self.retryInterval)
             }
             await watch.cancel()
+        }
+    }
+
+    /// A change of a rollout moves no index by itself: it may not select this node.
+    private func wake(for key: [UInt8], at revision: Int64) {
+        switch Rollout.Place(key) {
+        case .record(let prefix), .refusal(let prefix, _):
+            signals.fireAll { $0.key.starts(with: prefix) || prefix.starts(with: $0.key) }
+        case .value(let target):
+            for selection in index.selections(containing: target) { signals.fire(selection) }
+        case nil:
+            for selection in index.changed(key, at: revision) { signals.fire(selection) }
         }
     }
 
@@ -109,11 +157,7 @@ actor KVQueries {
                 index.reset()
                 signals.fireAll()
             case .events(let events, _):
-                for event in events {
-                    for selection in index.changed(Array(event.kv.key), at: event.kv.modRevision) {
-                        signals.fire(selection)
-                    }
-                }
+                for event in events { wake(for: Array(event.kv.key), at: event.kv.modRevision) }
             case .compacted: return
             case .established, .progress, .interrupted: break
             }

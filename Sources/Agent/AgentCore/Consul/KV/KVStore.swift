@@ -1,6 +1,7 @@
 import EtcdMessages
 import FoundationEssentials
 import KVClient
+import KVRollouts
 
 /// The key or key prefix that a KV request selects.
 struct KVSelection: Hashable, Sendable {
@@ -19,6 +20,25 @@ struct KVSelection: Hashable, Sendable {
 struct KVSnapshot: Sendable {
     var entries: [(pair: Etcd.KeyValue, flags: UInt64)]
     var revision: Int64
+    /// The entries that a rollout supplies.
+    private(set) var staged: StagedValues = StagedValues(revision: 0)
+    /// The newest mod revision of the stable values that `staged` hides.
+    private(set) var hiddenRevision: Int64 = 0
+
+    init(entries: [(pair: Etcd.KeyValue, flags: UInt64)], revision: Int64) {
+        (self.entries, self.revision) = (entries, revision)
+    }
+
+    /// Replaces stable values with staged ones. These have no flags, as after their promotion.
+    mutating func overlay(_ values: StagedValues) {
+        guard !values.pairs.isEmpty else { return }
+        staged = values
+        var stable = Dictionary(entries.map { ($0.pair.key, $0) }) { $1 }
+        hiddenRevision =
+            values.pairs.compactMap { stable.removeValue(forKey: $0.key)?.pair.modRevision }.max()
+            ?? 0
+        entries = values.overlay(entries.map(\.pair)).map { ($0, stable[$0.key]?.flags ?? 0) }
+    }
 }
 
 /// Consul's keys in the store. A key and its value are stored as they are. Flags other than 0 are
@@ -30,7 +50,19 @@ struct KVStore: Sendable {
     let client: KVClient
     let exposed: ExposedKeys
 
-    /// Reads a selection linearizably.
+    /// The exposed values that rollouts had staged for a subscriber at a revision.
+    func stagedValues(
+        _ selection: KVSelection, as subscriber: Subscriber, revision: Int64
+    ) async throws(KVClientError) -> StagedValues {
+        // `KVQueries` logs a missing permission when its watch of the rollouts is rejected.
+        var staged: StagedValues = try await client.stagedValues(
+            in: selection.kind == .key ? .key(selection.key) : .prefix(selection.key),
+            as: subscriber, revision: revision, rolloutsDenied: { _ in })
+        staged.removeAll { !exposed.contains($0) }
+        return staged
+    }
+
+    /// Reads the stable values of a selection linearizably.
     func read(_ selection: KVSelection) async throws(KVClientError) -> KVSnapshot {
         if selection.kind == .key {
             let response = try await client.readTogether([

@@ -1,0 +1,108 @@
+import KVClient
+import KVRollouts
+import Logging
+
+/// Reports the keys and prefixes that Consul clients watch, as rollout subscribers on this node.
+///
+/// Consul's API has no acknowledgement. A client counts as having applied a result when it blocks
+/// on that result's index. Plain reads are not reported, because nobody may read again.
+actor KVSubscriptions {
+    private struct Status: Equatable {
+        let index: Int64
+        let rollouts: Set<DeliveredRollout>
+    }
+
+    private struct Subscription {
+        let reporter: SubscriberStatusReporter
+        var status: Status
+        /// The revision at which `status` was read.
+        var readRevision: Int64
+        var reported: Status?
+        var waiterCount: Int = 0
+        var lastSeen: ContinuousClock.Instant = .now
+    }
+
+    /// Each subscription has a lease.
+    private static let maxSubscriptions: Int = 256
+    /// Spring Cloud Consul watches its prefixes in turn, for 55 seconds each.
+    private static let linger: Duration = .seconds(300)
+    private static let reportInterval: Duration = .milliseconds(250)
+    private static let retryInterval: Duration = .seconds(5)
+
+    private let client: KVClient
+    private let subscriber: Subscriber
+    private let log: Logger
+    private var subscriptions: [KVSelection: Subscription] = [:]
+    /// The last logged problem, so that retries do not log it again.
+    private var loggedProblem: String?
+
+    init(_ client: KVClient, as subscriber: Subscriber, log: Logger) {
+        (self.client, self.subscriber, self.log) = (client, subscriber, log)
+    }
+
+    /// Runs the wait of a blocking query whose client has this snapshot.
+    func whileWaiting(
+        on selection: KVSelection, having snapshot: KVSnapshot, index: Int64,
+        _ wait: @Sendable () async -> Void
+    ) async {
+        let status: Status = Status(index: index, rollouts: snapshot.staged.rollouts)
+        guard selection.kind != .names,
+            var subscription = subscriptions[selection] ?? subscribe(selection, status)
+        else { return await wait() }
+        // Reads can finish out of order.
+        if snapshot.revision >= subscription.readRevision {
+            (subscription.status, subscription.readRevision) = (status, snapshot.revision)
+        }
+        subscription.waiterCount += 1
+        subscriptions[selection] = subscription
+        await wait()
+        subscriptions[selection]?.waiterCount -= 1
+        subscriptions[selection]?.lastSeen = .now
+    }
+
+    private func subscribe(_ selection: KVSelection, _ status: Status) -> Subscription? {
+        guard subscriptions.count < Self.maxSubscriptions else {
+            warn("rollout status lists only \(Self.maxSubscriptions) watched keys and prefixes")
+            return nil
+        }
+        let isKey: Bool = selection.kind == .key
+        let reporter: SubscriberStatusReporter = SubscriberStatusReporter(
+            client, of: subscriber, range: String(decoding: selection.key, as: UTF8.self),
+            isKey: isKey, reader: isKey ? "Consul key" : "Consul prefix")
+        return Subscription(reporter: reporter, status: status, readRevision: 0)
+    }
+
+    /// Publishes the statuses until the task is cancelled.
+    func run() async {
+        while !Task.isCancelled {
+            var pause: Duration = Self.reportInterval
+            do throws(KVClientError) {
+                for selection in Array(subscriptions.keys) { try await report(selection) }
+            } catch {
+                if !Task.isCancelled {
+                    warn("cannot report Consul clients' rollout status: \(error)")
+                }
+                pause = Self.retryInterval
+            }
+            try? await Task.sleep(for: pause)
+        }
+    }
+
+    private func report(_ selection: KVSelection) async throws(KVClientError) {
+        guard let subscription = subscriptions[selection] else { return }
+        let status: Status = subscription.status
+        if subscription.waiterCount == 0, .now - subscription.lastSeen > Self.linger {
+            subscriptions[selection] = nil
+            await subscription.reporter.end()
+        } else if subscription.reported != status {
+            try await subscription.reporter.reportApplied(
+                revision: status.index, rollouts: status.rollouts)
+            subscriptions[selection]?.reported = status
+        }
+    }
+
+    private func warn(_ problem: String) {
+        if problem != loggedProblem { log.warning("\(problem)") }
+        loggedProblem = problem
+    }
+}

@@ -1,0 +1,115 @@
+import EtcdWire
+import JSONCoding
+import KVClient
+
+/// A subscriber's status: the revision that it has applied, or why it failed to apply the latest
+/// one.
+public struct SubscriberStatus: Equatable, Sendable {
+    /// The subscriber that reports.
+    public var subscriber: Subscriber
+    /// The prefix or key that it reads.
+    public var range: String
+    /// The applied revision; 0 if there is none yet.
+    public var revision: Int64 = 0
+    /// Whether it has received staged values.
+    public var isInRollout = false
+    /// Why it failed to apply the latest configuration; empty after a success.
+    public var failureReason = ""
+    /// Distinguishes readers of one range under one name, such as an agent's templates and its
+    /// Consul clients. Usually empty.
+    package var reader: String = ""
+    /// Whether `range` is known to be one key.
+    var isKey: Bool = false
+    /// The record revisions of the rollouts that it has applied. Released subscribers omit them.
+    var appliedRollouts: [Int64]?
+
+    /// The range, followed by the reader if there is one.
+    package var label: String { range + readerSuffix }
+
+    private var readerSuffix: String { reader.isEmpty ? "" : " (\(reader))" }
+
+    /// Whether the subscriber reads a key.
+    package func reads(_ key: some Collection<UInt8>) -> Bool {
+        isKey ? key.elementsEqual(range.utf8) : key.starts(with: range.utf8)
+    }
+
+    /// Whether the subscriber runs with a rollout's staged values.
+    ///
+    /// - Parameters:
+    ///   - rollout: the mod revision of the rollout's record.
+    ///   - stagedAt: the newest mod revision of the staged values that the subscriber reads.
+    package func hasApplied(rollout: Int64, stagedAt: Int64) -> Bool {
+        guard isInRollout, failureReason.isEmpty else { return false }
+        return appliedRollouts?.contains(rollout) ?? (revision >= stagedAt)
+    }
+
+    /// The key that stores the status.
+    var key: [UInt8] {
+        ReservedKeys.instances + Array("\(subscriber.name)/\(label)".utf8)
+    }
+
+    var stored: [UInt8] {
+        var members: [(String, JSON)] = [("revision", .integer(revision))]
+        if isInRollout { members.append(("inRollout", .bool(true))) }
+        if isInRollout, let appliedRollouts {
+            members.append(("rollouts", .array(appliedRollouts.map(JSON.integer))))
+        }
+        if isKey { members.append(("isKey", .bool(true))) }
+        if !reader.isEmpty { members.append(("reader", .string(reader))) }
+        if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
+        if !subscriber.labels.isEmpty {
+            let labels = subscriber.labels.sorted { $0.key < $1.key }
+            members.append(("labels", .object(labels.map { ($0.key, .string($0.value)) })))
+        }
+        return Array(JSON.object(members).text.utf8)
+    }
+
+    init(subscriber: Subscriber, range: String) {
+        (self.subscriber, self.range) = (subscriber, range)
+    }
+
+    /// Parses a status; nil if the pair is not one.
+    public init?(_ pair: Etcd.KeyValue) {
+        guard pair.key.starts(with: ReservedKeys.instances) else { return nil }
+        let name = String(
+            decoding: pair.key.dropFirst(ReservedKeys.instances.count), as: UTF8.self)
+        guard let slash = name.firstIndex(of: "/") else { return nil }
+        self.init(
+            subscriber: Subscriber(name: String(name[..<slash])),
+            range: String(name[name.index(after: slash)...]))
+        var report = self
+        var reader = JSONReader([UInt8](pair.value), maxDepth: 8)
+        do throws(JSONReader.ParseError) {
+            try reader.readObject { (reader, name) throws(JSONReader.ParseError) in
+                switch String(decoding: name, as: UTF8.self) {
+                case "revision":
+                    report.revision =
+                        Int64(String(decoding: try reader.readNumber(), as: UTF8.self)) ?? 0
+                case "inRollout": report.isInRollout = try reader.readBool()
+                case "isKey": report.isKey = try reader.readBool()
+                case "reader":
+                    report.reader = String(decoding: try reader.readString(), as: UTF8.self)
+                case "rollouts":
+                    var revisions: [Int64] = []
+                    try reader.readArray { reader throws(JSONReader.ParseError) in
+                        let digits = String(decoding: try reader.readNumber(), as: UTF8.self)
+                        revisions.append(Int64(digits) ?? 0)
+                    }
+                    report.appliedRollouts = revisions
+                case "refusal":
+                    report.failureReason = String(decoding: try reader.readString(), as: UTF8.self)
+                case "labels":
+                    try reader.readObject { (reader, label) throws(JSONReader.ParseError) in
+                        report.subscriber.labels[String(decoding: label, as: UTF8.self)] = String(
+                            decoding: try reader.readString(), as: UTF8.self)
+                    }
+                default: try reader.skipValue()
+                }
+            }
+        } catch {
+            return nil
+        }
+        self = report
+        if range.hasSuffix(readerSuffix) { range.removeLast(readerSuffix.count) }
+    }
+}
