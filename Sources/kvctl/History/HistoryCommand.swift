@@ -55,7 +55,7 @@ struct HistoryCommand: AsyncParsableCommand {
             }
             Output.write(globals.printer.history(past, namesKeys: prefix))
             if past.changes.isEmpty {
-                await SlashHint.note(for: key.rawBytes, client)
+                await SlashHint.note(forHistoryOf: subtree, client)
                 throw CommandFailure(
                     prefix
                         ? "no history for keys with the prefix \"\(key)\""
@@ -99,6 +99,7 @@ struct HistoryCommand: AsyncParsableCommand {
             guard let prefix else { return try await list(client) }
             let key = ReservedKeys.history + prefix.rawBytes
             let check = "kvctl history keep"
+            await SlashHint.note(for: prefix.rawBytes, client)
             guard !stop else {
                 var request = Etcd.DeleteRangeRequest()
                 request.key = Data(key)

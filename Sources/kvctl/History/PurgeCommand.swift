@@ -68,6 +68,12 @@ extension HistoryCommand {
             Output.note(
                 lines: ["kvctl: change a leaked secret anyway. These remain:"]
                     + remains.map { "  - \($0)" })
+            // A secret that stays under a similar name must not pass for a success.
+            guard count == 0, !isStaged,
+                let hint = await SlashHint(client, includesHistory: true).hint(
+                    forKey: key.rawBytes, directoryAdvice: "purge each one")
+            else { return }
+            throw CommandFailure("nothing was purged: \(hint)")
         }
     }
 }

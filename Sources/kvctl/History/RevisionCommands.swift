@@ -31,7 +31,7 @@ struct DiffCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient()
         var reader = try await HistoryReader(client, Subtree(text: key))
-        if reader.current.isEmpty { await SlashHint.note(for: key.rawBytes, client) }
+        if reader.current.isEmpty { await SlashHint.note(forHistoryOf: Subtree(text: key), client) }
         let old = try await reader.state(at: from)
         let new = try await reader.state(at: to ?? .revision(reader.revision))
         Output.write(globals.printer.difference(StateDifference(from: old, to: new)))
@@ -52,7 +52,7 @@ struct BlameCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient()
         var reader = try await HistoryReader(client, Subtree(text: key))
-        if reader.current.isEmpty { await SlashHint.note(for: key.rawBytes, client) }
+        if reader.current.isEmpty { await SlashHint.note(forHistoryOf: Subtree(text: key), client) }
         let notes = try await reader.notes()
         let pairs = reader.current.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         Output.write(
@@ -111,7 +111,9 @@ struct RollbackCommand: AsyncParsableCommand {
                     + (leased.count > 5 ? " and \(leased.count - 5) more" : ""))
         }
         guard !difference.items.isEmpty else {
-            if present.pairs.isEmpty { await SlashHint.note(for: key.rawBytes, client) }
+            if present.pairs.isEmpty {
+                await SlashHint.note(forHistoryOf: Subtree(text: key), client)
+            }
             if !dryRun { globals.writeIfJSON(Self.json(revision: reader.revision, changed: 0)) }
             return Output.note(
                 "kvctl: nothing \(whole.unknown.isEmpty && leased.isEmpty ? "" : "else ")differs from revision "

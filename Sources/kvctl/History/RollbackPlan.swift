@@ -55,6 +55,14 @@ struct RollbackPlan {
 
     /// Writes the change, and returns its last revision.
     mutating func execute(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws -> Int64 {
+        let revision: Int64 = try await write(writer, globals)
+        await StagedOverrides.warn(of: changeset.items.map(\.key), writer.client)
+        return revision
+    }
+
+    private mutating func write(_ writer: ChangeWriter, _ globals: GlobalOptions) async throws
+        -> Int64
+    {
         let whole: Int64? = try await changeset.sendWhole {
             try await Self.commit($0, writer, progress: "nothing was written")
         }

@@ -76,7 +76,7 @@ struct UndoCommand: AsyncParsableCommand {
             throw CommandFailure("this server does not support undo; upgrade it, or use rollback")
         }
         guard let latest else {
-            await SlashHint.note(for: prefix.rawBytes, client)
+            await SlashHint.note(forHistoryOf: Subtree(text: prefix), client)
             throw CommandFailure(
                 "the change history has no manual change"
                     + (prefix.isEmpty ? "" : " of \(prefix.shellQuoted)") + " that you may read")

@@ -91,7 +91,10 @@ struct ImportCommand: AsyncParsableCommand {
                 (written.isEmpty ? printer : printer.awaitingConfirmation(of: changes))
                     .jsonLine(.object(members)))
         }
-        if !dryRun, !written.isEmpty { changes.printConfirmationHint(globals) }
+        if !dryRun, !written.isEmpty {
+            changes.printConfirmationHint(globals)
+            await StagedOverrides.warn(of: written.map { Data($0.key) }, client)
+        }
         if plan.unchangedCount > 0 {
             await UnconfirmedChanges.warn(
                 below: plan.prefix.bytes, except: changes.lease, globals, client)
@@ -115,7 +118,8 @@ struct ImportCommand: AsyncParsableCommand {
         }
         let pruning: PrunePlan? = prune ? try await PrunePlan(tree, plan.prefix, client) : nil
         plan.delete(pruning?.stale ?? [])
-        Self.show(plan, globals.printer)
+        Self.show(plan.changes, globals.printer)
+        if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
         pruning?.noteExemptions(globals.printer)
         if !force { try pruning?.checkPlausible(directory: folder) }
         return plan
@@ -129,10 +133,10 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     /// Prints the keys that change. JSON output lists them with the result instead.
-    static func show(_ plan: ImportPlan, _ printer: Printer) {
+    static func show(_ changes: [ImportPlan.Change], _ printer: Printer) {
         guard printer.format != .json else { return }
         var output = BufferedOutput()
-        for change in plan.changes {
+        for change in changes {
             let key = printer.cell(Data(change.key))
             switch change.kind {
             case .new: output.line(Style.added("+ \(key)", on: 1))

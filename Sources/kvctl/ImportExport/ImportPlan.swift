@@ -16,12 +16,12 @@ struct ImportPlan {
 
         let key: [UInt8]
         let kind: Kind
-        /// Nil for a deletion.
+        /// The relative path of the file with the value, if there is one.
         var file: [UInt8]?
         /// The size of the value.
         var byteCount: Int = 0
 
-        var isDeletion: Bool { file == nil }
+        var isDeletion: Bool { kind != .new && kind != .changed }
     }
 
     /// A file with its key.

@@ -14,7 +14,7 @@ enum ArgumentRewriting {
         "--progress-notify", "--initial", "--physical", "--keys", "--once", "--cluster",
         "--skip-hash-check", "--mark-compacted", "--without-users", "--summary", "--watch",
         "--insecure-skip-tls-verify",
-        "--no-password", "--detail", "--atomic", "--prune",
+        "--no-password", "--detail", "--atomic", "--prune", "--wait", "--require-applied",
     ]
 
     static func rewrite(_ arguments: [String]) -> [String] {

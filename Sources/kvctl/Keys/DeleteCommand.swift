@@ -53,6 +53,7 @@ struct DeleteCommand: AsyncParsableCommand {
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).delete(response))
         writer.printConfirmationHint(globals)
+        await StagedOverrides.warn(in: range.range, client)
     }
 
     private func show(_ client: KVClient) async throws {

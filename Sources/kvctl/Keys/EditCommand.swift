@@ -26,6 +26,9 @@ struct EditCommand: AsyncParsableCommand {
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
         let current = try await client.get(key.rawBytes)
+        if current == nil {
+            await SlashHint.note(forKey: key.rawBytes, client, directoryAdvice: "see kvctl ls")
+        }
         let old = current.map { [UInt8]($0.value) } ?? []
         let file = try draftFile()
         let text: [UInt8]?
@@ -70,6 +73,7 @@ struct EditCommand: AsyncParsableCommand {
         Self.remove(file)
         Output.write(globals.printer.awaitingConfirmation(of: writer).done("OK", response.header))
         writer.printConfirmationHint(globals)
+        await StagedOverrides.warn(of: [Data(key.rawBytes)], client)
     }
 
     /// A transaction that writes only if the key is unchanged since the read, and keeps its lease.

@@ -51,10 +51,9 @@ struct RangeArguments: ParsableArguments {
         return false
     }
 
-    /// Prints a hint, if there is one, for a prefix that matched nothing.
-    func noteNoMatch(_ client: KVClient) async {
-        if prefix { await SlashHint.note(for: key.rawBytes, client) }
-    }
+    /// Prints a hint if the arguments match nothing because of a leading slash or a forgotten
+    /// `--prefix`.
+    func noteNoMatch(_ client: KVClient) async { await SlashHint.note(forRange: range, client) }
 }
 
 /// `kvctl get`.

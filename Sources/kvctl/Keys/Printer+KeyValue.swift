@@ -1,3 +1,4 @@
+import JSONCoding
 import KVClient
 
 /// The parts of each pair to print.
@@ -26,8 +27,15 @@ extension Printer {
         }
     }
 
-    func put(_ response: Etcd.PutResponse) -> [UInt8] {
-        guard format != .json else { return jsonLine(Self.json(response)) }
+    /// - Parameter granted: the lease of `--ttl`, which JSON output names.
+    func put(_ response: Etcd.PutResponse, _ granted: Etcd.LeaseGrantResponse? = nil) -> [UInt8] {
+        guard format != .json else {
+            guard let granted, case .object(let members) = Self.json(response) else {
+                return jsonLine(Self.json(response))
+            }
+            let lease: JSON = .string(LeaseText.hex(granted.id))
+            return jsonLine(.object(members + [("lease", lease), ("ttl", .integer(granted.ttl))]))
+        }
         var text = TextBuilder()
         text.line("OK")
         if response.hasPrevKv { append(response.prevKv, .keysAndValues, to: &text) }

@@ -18,6 +18,7 @@ struct PutCommand: AsyncParsableCommand {
               kvctl put KEY VALUE
               kvctl put KEY --file photo.png
               tar c dir | kvctl put KEY -
+              kvctl put KEY VALUE --ttl 10m   # deleted after ten minutes
               kvctl put KEY --from-rev 1234   # an earlier value; see kvctl history KEY
             """)
 
@@ -35,6 +36,12 @@ struct PutCommand: AsyncParsableCommand {
 
     @Option(help: "Attach the key to this lease (hexadecimal ID).")
     var lease = LeaseText(0)
+
+    @Option(
+        help: ArgumentHelp(
+            "Attach the key to a new lease, so that it expires after this duration.",
+            valueName: "time"))
+    var ttl: LeaseTTL?
 
     @Flag(help: "Print the previous key-value pair.")
     var prevKv = false
@@ -56,6 +63,11 @@ struct PutCommand: AsyncParsableCommand {
                 "a value, --file, --from-rev and --ignore-value are mutually exclusive")
         }
         if let fromRev, fromRev <= 0 { throw ValidationError("--from-rev must be positive") }
+        guard let ttl else { return }
+        guard ttl.seconds > 0 else { throw ValidationError("--ttl must be positive, such as 30s") }
+        guard lease.id == 0, !ignoreLease else {
+            throw ValidationError("--ttl, --lease and --ignore-lease are mutually exclusive")
+        }
     }
 
     func request(value: [UInt8]) -> Etcd.PutRequest {
@@ -71,10 +83,8 @@ struct PutCommand: AsyncParsableCommand {
 
     private func readValue(_ client: KVClient) async throws -> [UInt8] {
         if ignoreValue { return [] }
-        if let file { return try FileIO.read(file) }
         if let fromRev { return try await pastValue(fromRev, client) }
-        guard let value else { return try unnamedInput() }
-        return value == "-" ? try FileIO.readStandardInput() : value.rawBytes
+        return try ValueInput.read(value, file: file) ?? unnamedInput()
     }
 
     /// Reads stdin when no source is specified. Empty input is an error, because in a script it
@@ -111,6 +121,7 @@ struct PutCommand: AsyncParsableCommand {
             found = state.pairs[Data(key.rawBytes)]
         }
         guard let pair = found else {
+            await SlashHint.note(forKey: key.rawBytes, client)
             throw CommandFailure(
                 "\(key) did not exist at revision \(revision); kvctl history \(key.shellQuoted) "
                     + "lists its revisions")
@@ -120,13 +131,30 @@ struct PutCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient(reason: change.reason)
-        let request = request(value: try await readValue(client))
-        let check = "kvctl get \(key.shellQuoted)"
+        var request = request(value: try await readValue(client))
         let writer = try await ChangeWriter(client, change)
-        let response = try await writing(check: check) { () throws(KVClientError) in
-            try await writer.put(request)
+        var granted: Etcd.LeaseGrantResponse?
+        if let ttl { granted = try await client.leaseGrant(ttlSeconds: ttl.seconds) }
+        request.lease = granted?.id ?? request.lease
+        let response: Etcd.PutResponse
+        do {
+            response = try await writing(check: "kvctl get \(key.shellQuoted)") {
+                [request] () throws(KVClientError) in
+                try await writer.put(request)
+            }
+        } catch let error as KVClientError where error.isRequestRejected {
+            if let granted { _ = try? await client.leaseRevoke(granted.id) }
+            if ignoreValue || ignoreLease { await SlashHint.note(forKey: key.rawBytes, client) }
+            throw error
         }
-        Output.write(globals.printer.awaitingConfirmation(of: writer).put(response))
+        Output.write(globals.printer.awaitingConfirmation(of: writer).put(response, granted))
+        if let granted {
+            let command: String = "kvctl lease keep-alive \(LeaseText(granted.id))"
+            Output.note(
+                "kvctl: the key expires in \(granted.ttl)s unless you run: "
+                    + globals.connection.suggestion(command))
+        }
         writer.printConfirmationHint(globals)
+        await WriteNotes.print(forPutOf: request.key, client)
     }
 }

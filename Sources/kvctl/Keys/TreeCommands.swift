@@ -41,7 +41,7 @@ struct ListCommand: AsyncParsableCommand {
         try await listing.read(show)
         if globals.writeOut == .json { output.line(Array(JSON.array(names).text.utf8)) }
         output.flush()
-        if isEmpty { await SlashHint.note(for: prefix, client) }
+        if isEmpty { await KeyDirectory.noteEmpty(folder, client) }
     }
 
     private static func json(_ name: [UInt8]) -> JSON {
@@ -57,6 +57,14 @@ enum KeyDirectory {
         let bytes = directory.rawBytes
         return bytes.isEmpty || bytes.last == UInt8(ascii: "/")
             ? bytes : bytes + [UInt8(ascii: "/")]
+    }
+
+    /// Prints a hint, if there is one, for a directory without keys.
+    static func noteEmpty(_ directory: String, _ client: KVClient) async {
+        let hints: SlashHint = SlashHint(client)
+        var hint: String? = await hints.hint(forPrefix: prefix(directory))
+        if hint == nil { hint = await hints.hint(forKey: directory.rawBytes, directoryAdvice: nil) }
+        SlashHint.note(hint)
     }
 
     /// A paged request for the keys under a prefix, without their values.
@@ -135,6 +143,6 @@ struct TreeCommand: AsyncParsableCommand {
             }
         }
         output.flush()
-        if isEmpty { await SlashHint.note(for: prefix, client) }
+        if isEmpty { await KeyDirectory.noteEmpty(folder, client) }
     }
 }

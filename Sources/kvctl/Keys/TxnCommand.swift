@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClientCommand
+import FoundationEssentials
 import KVClient
 import Settings
 
@@ -25,6 +26,9 @@ struct TxnCommand: AsyncParsableCommand {
             output line shows which one ran.
             """)
 
+    /// Each hint costs requests, so only this many comparisons and operations get one.
+    private static let maxHints: Int = 8
+
     @Flag(name: .shortAndLong, help: "Prompt for each section.")
     var interactive = false
 
@@ -42,6 +46,46 @@ struct TxnCommand: AsyncParsableCommand {
         }
         Output.write(globals.printer.awaitingConfirmation(of: writer).txn(response))
         writer.printConfirmationHint(globals)
+        await printNotes(request, response, client)
+    }
+
+    /// Prints the notes of `get`, `put` and `del` for the operations that ran, and hints for the
+    /// keys of failed comparisons.
+    private func printNotes(
+        _ request: Etcd.TxnRequest, _ response: Etcd.TxnResponse, _ client: KVClient
+    ) async {
+        for compare in response.succeeded ? [] : request.compare.prefix(Self.maxHints) {
+            await SlashHint.note(forKey: [UInt8](compare.key), client)
+        }
+        let operations: [Etcd.RequestOp] = response.succeeded ? request.success : request.failure
+        var written: [Data] = []
+        for (index, (operation, result)) in zip(operations, response.responses).enumerated() {
+            var unmatched: (key: Data, end: Data)?
+            switch operation.request {
+            case .requestPut(let put):
+                written.append(put.key)
+                if index < Self.maxHints {
+                    await SlashHint.note(afterWriting: [UInt8](put.key), client)
+                }
+            case .requestRange(let range):
+                if result.responseRange.count == 0 { unmatched = (range.key, range.rangeEnd) }
+            case .requestDeleteRange(let deletion):
+                if result.responseDeleteRange.deleted == 0 {
+                    unmatched = (deletion.key, deletion.rangeEnd)
+                } else {
+                    written.append(deletion.key)
+                }
+            case .requestTxn, nil: break
+            }
+            guard index < Self.maxHints, let (key, end) = unmatched else { continue }
+            await SlashHint.note(forRange: Self.range([UInt8](key), [UInt8](end)), client)
+        }
+        await StagedOverrides.warn(of: written, client)
+    }
+
+    private static func range(_ key: [UInt8], _ end: [UInt8]) -> KeyRange {
+        if end.isEmpty { return .key(key) }
+        return end == KeyRange.prefixEnd(key) ? .prefix(key) : .range(key, end)
     }
 
     private func readRequest() throws(CommandFailure) -> Etcd.TxnRequest {

@@ -6,8 +6,13 @@ import Settings
 
 extension Printer {
     /// The rollouts, followed by each subscriber's status.
-    func rollouts(_ state: Rollouts.State) -> [UInt8] {
-        if format == .json { return jsonLine(Self.json(state)) }
+    ///
+    /// - Parameter outcome: the result of a wait.
+    func rollouts(_ state: Rollouts.State, outcome: RolloutWait.Outcome? = nil) -> [UInt8] {
+        if format == .json {
+            let result: [(String, JSON)] = outcome.map { [("outcome", .string($0.rawValue))] } ?? []
+            return jsonLine(.object(Self.json(state) + result))
+        }
         var text = TextBuilder()
         for entry in state.entries {
             let name = cell(Data(entry.rollout.prefix))
@@ -26,7 +31,7 @@ extension Printer {
             let labels = report.subscriber.labels.sorted { $0.key < $1.key }
                 .map { "\($0.key)=\($0.value)" }
             lines.add([
-                "  " + report.subscriber.name, cell(Data(report.range.utf8)),
+                "  " + report.subscriber.name, cell(Data(report.label.utf8)),
                 report.revision == 0 ? "" : "revision \(report.revision)",
                 report.isInRollout ? "staged values" : "",
                 report.failureReason.isEmpty
@@ -38,8 +43,43 @@ extension Printer {
         return text.bytes
     }
 
-    private static func json(_ state: Rollouts.State) -> JSON {
-        .object([
+    /// One line per rollout.
+    func rolloutList(_ state: Rollouts.State) -> [UInt8] {
+        var items: [JSON] = []
+        var table: Table = Table(["PREFIX", "TARGET", "STATE", "STAGED", "SUBSCRIBERS", "REASON"])
+        var lines: AlignedLines = AlignedLines()
+        for entry in state.entries {
+            let rollout: Rollout = entry.rollout
+            let progress: RolloutProgress = RolloutProgress(entry, state.reports)
+            let phase: String = rollout.isDraft ? "draft" : entry.isStopped ? "stopped" : "running"
+            items.append(
+                .object([
+                    ("prefix", .base64(rollout.prefix)), ("to", .string("\(rollout.target)")),
+                    ("state", .string(phase)), ("values", .integer(Int64(entry.values.count))),
+                    ("selected", .integer(Int64(progress.selectedCount))),
+                    ("applied", .integer(Int64(progress.appliedCount))),
+                    ("failed", .integer(Int64(entry.failures.count))),
+                    ("reason", .string(rollout.reason)),
+                ]))
+            let row: [String] = [
+                cell(Data(rollout.prefix)), cell(Data("\(rollout.target)".utf8)), phase,
+                Words.count(entry.values.count, "value"),
+                "\(progress.appliedCount) of \(progress.selectedCount) applied"
+                    + (entry.failures.isEmpty ? "" : ", \(entry.failures.count) failed"),
+                cell(Data(rollout.reason.utf8)),
+            ]
+            table.add(row)
+            lines.add(row)
+        }
+        return switch format {
+        case .json: jsonLine(.array(items))
+        case .table: Array(table.text.utf8)
+        case .simple: Array(lines.text.utf8)
+        }
+    }
+
+    private static func json(_ state: Rollouts.State) -> [(String, JSON)] {
+        [
             (
                 "rollouts",
                 .array(
@@ -69,6 +109,7 @@ extension Printer {
                         JSONObject {
                             $0.add("name", .string(report.subscriber.name))
                             $0.add("reads", .string(report.range))
+                            if !report.reader.isEmpty { $0.add("reader", .string(report.reader)) }
                             $0.add("revision", report.revision)
                             $0.add("in_rollout", .bool(report.isInRollout))
                             if !report.failureReason.isEmpty {
@@ -77,6 +118,6 @@ extension Printer {
                         }.json
                     })
             ),
-        ])
+        ]
     }
 }

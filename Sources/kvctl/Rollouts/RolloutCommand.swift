@@ -15,97 +15,74 @@ struct RolloutCommand: AsyncParsableCommand {
             kvagent. All other clients see the stable values.
 
               kvctl rollout start config --from ./new --to 10%
-              kvctl rollout status config
+              kvctl rollout status config --wait
               kvctl rollout widen config --to 50%
               kvctl rollout promote config
 
             If a subscriber fails to apply the new values, all subscribers revert to the stable \
             ones.
             """,
-        subcommands: [Start.self, Status.self, Widen.self, Promote.self, Abort.self])
+        subcommands: [Start.self, List.self, Status.self, Widen.self, Promote.self, Abort.self])
 
-    struct Start: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Start a rollout from the files in a directory.",
-            discussion: """
-                Files map to keys as in kvctl import; other keys are unchanged. Selection is \
-                deterministic: a subscriber in 10% is also in 20%, and stays selected across \
-                restarts.
-                """)
-
-        @Argument(help: "The key prefix; \"config\" means \"config/\".")
-        var prefix: String
-
-        @Option(help: "The directory with the new values.", completion: .directory)
-        var from: String
-
-        @Option(
-            help: ArgumentHelp(
-                "Target percentage or labels: 10%, or region=eu,tier=canary.", valueName: "target"))
-        var to: String
-
-        @Flag(help: "Continue if a subscriber fails to apply the values.")
-        var continueOnFailure: Bool = false
-
-        /// The former name of `--continue-on-failure`.
-        @Flag(help: .hidden)
-        var goOn: Bool = false
-
-        @OptionGroup var files: FileTreeOptions
-
-        @OptionGroup var reason: ReasonOption
+    struct List: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "List the rollouts in progress, one per line.")
 
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
-            let target = try Rollouts.target(to)
-            let client = try globals.makeClient(reason: reason)
-            let rollouts = Rollouts(client)
-            let prefix = DirectoryPrefix(prefix.rawBytes)
-            try await rollouts.checkNoOverlap(prefix.bytes)
-            let tree = try files.read(from)
-            var plan = ImportPlan(directory: from.rawBytes, prefix: prefix)
-            try await plan.compare(tree.files, with: client)
-            for failure in plan.failures { Output.printError(failure) }
-            guard tree.failures.isEmpty, plan.failures.isEmpty else {
-                throw CommandFailure("some files could not be read, so the rollout was not started")
+            let state: Rollouts.State = try await Rollouts(try globals.makeClient()).state()
+            Output.write(globals.printer.rolloutList(state))
+            if state.entries.isEmpty, globals.writeOut != .json {
+                Output.note("kvctl: no rollout is in progress")
             }
-            guard !plan.changes.isEmpty else {
-                throw CommandFailure(
-                    "the files in \(from) match the stable values, so the rollout was not started")
-            }
-            ImportCommand.show(plan, globals.printer)
-            if plan.unchangedCount > 0 {
-                await UnconfirmedChanges.warn(below: prefix.bytes, except: nil, globals, client)
-            }
-            var rollout = Rollout(
-                prefix: prefix.bytes, target: target,
-                salt: String(UInt64.random(in: 0 ... .max), radix: 36))
-            (rollout.stopsOnFailure, rollout.reason) = (!(continueOnFailure || goOn), reason.text)
-            try await rollouts.start(
-                rollout, plan, timeout: globals.connection.commandTimeout.duration)
-            await rollouts.warnIfUnmatched(rollout)
-            Output.write(
-                globals.printer.result(
-                    "staged \(Words.count(plan.changes.count, "value")) for \(target)",
-                    [("prefix", .base64(prefix.bytes)), ("to", .string("\(target)"))]
-                        + ImportCommand.json(plan.changes)))
         }
     }
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show each subscriber's applied revision and failures.")
+            abstract: "Show each subscriber's applied revision and failures.",
+            discussion: """
+                With --wait, exits with 0 once all selected subscribers, and at least one, have \
+                applied the staged values, or the rollout is promoted. It exits with 1 if a \
+                subscriber fails or the rollout is aborted, and with 4 if the time runs out.
+                """)
 
-        @Argument(help: "The key prefix (default: all rollouts).")
-        var prefix = ""
+        @Argument(help: "The key or key prefix (default: all rollouts).")
+        var prefix: String?
+
+        @OptionGroup var waiting: WaitOptions
 
         @OptionGroup var globals: GlobalOptions
 
+        func validate() throws {
+            guard prefix != nil || !waiting.wait else {
+                throw ValidationError("--wait needs a rollout's prefix; see kvctl rollout list")
+            }
+        }
+
         func run() async throws {
-            let state = try await Rollouts(try globals.makeClient()).state()
-            let prefix = DirectoryPrefix(prefix.rawBytes).bytes
-            Output.write(globals.printer.rollouts(state.overlapping(prefix)))
+            let rollouts: Rollouts = Rollouts(try globals.makeClient())
+            let text: String = prefix ?? ""
+            guard waiting.wait else { return try await show(text, rollouts) }
+            var wait: RolloutWait = try await RolloutWait(rollouts, prefix: text, waiting)
+            let outcome: RolloutWait.Outcome = try await wait.run()
+            let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
+            Output.write(globals.printer.rollouts(state, outcome: outcome))
+            try wait.check(outcome)
+        }
+
+        private func show(_ text: String, _ rollouts: Rollouts) async throws {
+            let all: Rollouts.State = try await rollouts.state()
+            let prefix: [UInt8] = DirectoryPrefix(text.rawBytes).bytes
+            let state: Rollouts.State = all.overlapping(prefix)
+            Output.write(globals.printer.rollouts(state))
+            guard state.entries.isEmpty, let twin = SlashHint.twin(of: prefix) else { return }
+            guard let other = all.overlapping(twin).entries.first else {
+                return await SlashHint.note(for: prefix, rollouts.client)
+            }
+            let name: String = String(rawBytes: other.rollout.prefix).shellQuoted
+            SlashHint.note("\(text.shellQuoted) has no rollout; did you mean \(name)?")
         }
     }
 
@@ -113,7 +90,7 @@ struct RolloutCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Extend a rollout to more subscribers, or retry after a failure.")
 
-        @Argument(help: "The key prefix.")
+        @Argument(help: "The rollout's key or key prefix.")
         var prefix: String
 
         @Option(
@@ -128,7 +105,7 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let target = try Rollouts.target(to)
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.find(prefix)
+            let entry = try await rollouts.state().find(prefix)
             try await rollouts.widen(entry, to: target)
             await rollouts.warnIfUnmatched(
                 Rollout(prefix: entry.rollout.prefix, target: target, salt: entry.rollout.salt))
@@ -142,10 +119,18 @@ struct RolloutCommand: AsyncParsableCommand {
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Make the staged values the stable values for all clients.",
-            discussion: "Without -m, the change history records the reason of `rollout start`.")
+            discussion: """
+                Warns unless all selected subscribers, and at least one, have applied the staged \
+                values. Without -m, the change history records the reason of `rollout start`.
+                """)
 
-        @Argument(help: "The key prefix.")
+        @Argument(help: "The rollout's key or key prefix.")
         var prefix: String
+
+        @OptionGroup var waiting: WaitOptions
+
+        @Flag(help: "Fail unless all selected subscribers have applied the staged values.")
+        var requireApplied: Bool = false
 
         @OptionGroup var atomicity: AtomicOption
 
@@ -153,16 +138,40 @@ struct RolloutCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
+        private func approve(_ wait: RolloutWait) throws(CommandFailure) {
+            let failure: String? = wait.entry.failures.first.map {
+                "\($0.instance) failed to apply the staged values (\($0.reason))"
+            }
+            guard failure != nil || !wait.progress.isComplete else { return }
+            let doubt: String = failure ?? wait.progress.summary
+            guard !requireApplied else {
+                throw CommandFailure(
+                    "cannot promote: \(doubt). See kvctl rollout status \(prefix.shellQuoted) --wait"
+                )
+            }
+            Output.note(
+                "kvctl: warning: \(doubt). Promoting anyway; --wait or --require-applied prevents this"
+            )
+        }
+
         func run() async throws {
             var rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.find(prefix)
+            var wait: RolloutWait = try await RolloutWait(rollouts, prefix: prefix, waiting)
+            if waiting.wait {
+                let outcome: RolloutWait.Outcome = try await wait.run()
+                try wait.check(outcome)
+                guard outcome != .promoted else {
+                    throw CommandFailure("another client has already promoted this rollout")
+                }
+            }
+            let entry: Rollouts.Entry = wait.entry
             let inherited = entry.rollout.reason
             if reason.text.isEmpty, 1...ReasonOption.maximumBytes ~= inherited.utf8.count {
                 var reason = reason
                 reason.text = inherited
                 rollouts = Rollouts(try globals.makeClient(reason: reason))
             }
-            let count = try await rollouts.promote(entry, atomicity)
+            let count = try await rollouts.promote(entry, atomicity) { try approve(wait) }
             Output.write(
                 globals.printer.result(
                     "promoted \(Words.count(count, "value"))",
@@ -177,7 +186,7 @@ struct RolloutCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Discard the staged values and revert all subscribers.")
 
-        @Argument(help: "The key prefix.")
+        @Argument(help: "The rollout's key or key prefix.")
         var prefix: String
 
         @OptionGroup var reason: ReasonOption
@@ -186,7 +195,7 @@ struct RolloutCommand: AsyncParsableCommand {
 
         func run() async throws {
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.find(prefix)
+            let entry = try await rollouts.state().find(prefix)
             let promoted = try await rollouts.promotedCount(entry)
             try await rollouts.end(entry)
             if promoted > 0 {

@@ -24,13 +24,18 @@ extension Rollouts {
 
     /// Writes the staged values as stable ones, and only then ends the rollout, so that targeted
     /// subscribers see no change.
-    func promote(_ entry: Entry, _ atomicity: AtomicOption) async throws -> Int {
+    ///
+    /// - Parameter approve: called before the first write, if nothing else prevents the promotion.
+    func promote(
+        _ entry: Entry, _ atomicity: AtomicOption, approve: () throws -> Void
+    ) async throws -> Int {
         try Self.checkComplete(entry)
         try Self.checkAccepted(entry)
         try await checkStable(entry)
         let promotions = try await missing(entry)
         try await StoredRules.check(
             promotions.lazy.map { ([UInt8]($0.key), [UInt8]($0.value)) }, client)
+        try approve()
         var changeset: Changeset = Changeset(promotions, atomicity) {
             $0.key.count + $0.value.count
         }
@@ -81,15 +86,23 @@ extension Rollouts {
         return stable.count { $0.modRevision > entry.revision && values[$0.key] == $0.value }
     }
 
+    /// Whether these staged values are the stable ones now.
+    func isStable(_ values: [Etcd.KeyValue]) async throws -> Bool {
+        for batch in Batches.of(values, byteCount: \.value.count) {
+            let stable: [Data: Etcd.KeyValue] = try await client.pairs(
+                of: batch.map(Self.stableKey))
+            guard batch.allSatisfy({ stable[Self.stableKey($0)]?.value == $0.value }) else {
+                return false
+            }
+        }
+        return true
+    }
+
     // MARK: - Preconditions
 
     private static func checkAccepted(_ entry: Entry) throws(CommandFailure) {
-        guard let failure = entry.failures.first, entry.isStopped else { return }
-        let prefix = String(rawBytes: entry.rollout.prefix).shellQuoted
-        throw CommandFailure(
-            "cannot promote: \(failure.instance) failed to apply the staged values (\(failure.reason)); "
-                + "retry with kvctl rollout widen \(prefix) --to \(entry.rollout.target), or end the rollout: "
-                + "kvctl rollout abort \(prefix)")
+        guard let advice = entry.failureAdvice, entry.isStopped else { return }
+        throw CommandFailure("cannot promote: \(advice)")
     }
 
     /// A condition that no subscriber has reported a failure since the rollout was read. Empty if
@@ -114,10 +127,6 @@ extension Rollouts {
                 "cannot promote: \(String(rawBytes: [UInt8](key))) has an unconfirmed change; first run "
                     + "kvctl confirm \(id), or kvctl confirm \(id) --revert")
         }
-    }
-
-    private static func stableKey(_ pair: Etcd.KeyValue) -> Data {
-        Data(pair.key.dropFirst(Rollout.valueKey([]).count))
     }
 
     /// The staged values that are not stable yet. Fails if a stable value was changed or deleted

@@ -19,6 +19,16 @@ struct Rollouts {
 
         var isStopped: Bool { rollout.stopsOnFailure && !failures.isEmpty }
 
+        /// The first failure and the operator's choices; nil without a failure.
+        var failureAdvice: String? {
+            let prefix: String = String(rawBytes: rollout.prefix).shellQuoted
+            return failures.first.map { failure in
+                "\(failure.instance) failed to apply the staged values (\(failure.reason)); retry "
+                    + "with kvctl rollout widen \(prefix) --to \(rollout.target), or end the "
+                    + "rollout: kvctl rollout abort \(prefix)"
+            }
+        }
+
         /// The condition that no other client has widened or ended the rollout.
         var isUnchanged: Etcd.Compare {
             .unchanged(Data(Rollout.recordKey(rollout.prefix)), since: revision)
@@ -39,6 +49,22 @@ struct Rollouts {
                 entries: entries.filter { meets($0.rollout.prefix) },
                 reports: reports.filter { meets($0.range.rawBytes) })
         }
+
+        /// Finds the rollout of a key or prefix argument.
+        func find(_ text: String) throws(CommandFailure) -> Entry {
+            let prefix = DirectoryPrefix(text.rawBytes).bytes
+            // These two overlap, so at most one of them has a rollout.
+            let names: [[UInt8]] = [prefix, text.rawBytes]
+            guard let entry = entries.first(where: { names.contains($0.rollout.prefix) }) else {
+                let others = entries.map { String(rawBytes: $0.rollout.prefix) }
+                throw CommandFailure(
+                    "\(String(rawBytes: prefix)) has no rollout; "
+                        + (others.isEmpty
+                            ? "start one with kvctl rollout start"
+                            : "rollouts are in progress for \(others.joined(separator: ", "))"))
+            }
+            return entry
+        }
     }
 
     let client: KVClient
@@ -56,7 +82,13 @@ struct Rollouts {
     // MARK: - Reads
 
     func state() async throws -> State {
-        var state = State()
+        let entries: [Entry] = try await entries()
+        let reports = try await client.state(of: .prefix(ReservedKeys.instances)).pairs
+        return State(entries: entries, reports: reports.compactMap { SubscriberStatus($0) })
+    }
+
+    func entries() async throws -> [Entry] {
+        var entries: [Entry] = []
         let (pairs, revision) = try await client.state(of: .prefix(ReservedKeys.rollouts))
         for pair in pairs {
             guard case .record(let prefix)? = Rollout.Place(pair.key) else { continue }
@@ -64,43 +96,28 @@ struct Rollouts {
             // aborted.
             let rollout =
                 Rollout(prefix: prefix, stored: [UInt8](pair.value)) ?? .unreadable(prefix)
-            state.entries.append(
-                Entry(rollout: rollout, revision: pair.modRevision, readAt: revision))
+            entries.append(Entry(rollout: rollout, revision: pair.modRevision, readAt: revision))
         }
         for pair in pairs {
             switch Rollout.Place(pair.key) {
             case .value(let key):
-                if let place = state.entries.firstIndex(where: {
-                    key.starts(with: $0.rollout.prefix)
-                }) {
-                    state.entries[place].values.append(pair)
+                if let place = entries.firstIndex(where: { key.starts(with: $0.rollout.prefix) }) {
+                    entries[place].values.append(pair)
                 }
             case .refusal(_, let instance):
                 guard let failure = RolloutFailure(stored: [UInt8](pair.value)),
-                    let place = state.entries.firstIndex(where: { $0.revision == failure.rollout })
+                    let place = entries.firstIndex(where: { $0.revision == failure.rollout })
                 else { continue }
-                state.entries[place].failures.append((instance, failure.reason))
+                entries[place].failures.append((instance, failure.reason))
             case .record, nil: break
             }
         }
-        state.reports = try await client.state(of: .prefix(ReservedKeys.instances)).pairs
-            .compactMap { SubscriberStatus($0) }
-        return state
+        return entries
     }
 
-    /// Finds the rollout for a prefix argument.
-    func find(_ text: String) async throws -> Entry {
-        let prefix = DirectoryPrefix(text.rawBytes).bytes
-        let entries = try await state().entries
-        guard let entry = entries.first(where: { $0.rollout.prefix == prefix }) else {
-            let others = entries.map { String(rawBytes: $0.rollout.prefix) }
-            throw CommandFailure(
-                "\(String(rawBytes: prefix)) has no rollout; "
-                    + (others.isEmpty
-                        ? "start one with kvctl rollout start"
-                        : "rollouts are in progress for \(others.joined(separator: ", "))"))
-        }
-        return entry
+    /// The key that a staged value is for.
+    static func stableKey(_ pair: Etcd.KeyValue) -> Data {
+        Data(pair.key.dropFirst(ReservedKeys.newValues.count))
     }
 
     /// Fails if another rollout overlaps the prefix.
@@ -137,13 +154,9 @@ struct Rollouts {
     // MARK: - Changes
 
     /// Claims the prefix with a draft, stages the values, and then publishes the target.
-    func start(_ rollout: Rollout, _ plan: ImportPlan, timeout: Duration) async throws {
-        if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }) {
-            let key = String(rawBytes: other.key)
-            throw CommandFailure(
-                "a rollout covers only the keys under \(key)/, not \(key) itself; remove the file "
-                    + "\(String(rawBytes: other.file ?? [])), and change that key with kvctl put")
-        }
+    ///
+    /// - Parameter stage: writes the staged values, under the condition that it receives.
+    func start(_ rollout: Rollout, stage: (Etcd.Compare) async throws -> Void) async throws {
         var draft = Entry(rollout: rollout, revision: 0)
         draft.rollout.isDraft = true
         draft.revision = try await put(draft.rollout, over: 0)
@@ -157,21 +170,7 @@ struct Rollouts {
             throw error
         }
         do {
-            var failures: [String] = []
-            let destination = ImportWriter.Destination(
-                place: Rollout.valueKey,
-                condition: (draft.isUnchanged, "another client has aborted this rollout"))
-            let writer = ImportWriter(ChangeWriter(client), timeout: timeout, to: destination)
-            try await writer.writeBatches(plan) { _, failure in
-                if let failure { failures.append(failure) }
-            }
-            // Print each distinct error once.
-            for failure in Set(failures).sorted() { Output.printError(failure) }
-            guard failures.isEmpty else {
-                throw CommandFailure(
-                    "could not stage \(Words.count(failures.count, "value")), so the rollout was not started"
-                )
-            }
+            try await stage(draft.isUnchanged)
         } catch {
             try? await end(draft)
             throw error

@@ -31,6 +31,12 @@ struct RulesCommand: AsyncParsableCommand {
         prefix.isEmpty ? "all keys" : printer.cell(Data(prefix))
     }
 
+    /// Prints a hint for a name without a rule, if it has one with or without a leading slash.
+    private static func noteTwin(of name: String, hasRule: ([UInt8]) -> Bool) {
+        guard let twin = SlashHint.twin(of: name.rawBytes), hasRule(twin) else { return }
+        SlashHint.note("did you mean \(String(rawBytes: twin).shellQuoted), which has a rule?")
+    }
+
     struct Set: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Set the validation rule for a prefix and list existing violations.",
@@ -89,6 +95,11 @@ struct RulesCommand: AsyncParsableCommand {
                 Output.note(
                     "kvctl: this replaces the rule for all keys with the prefix "
                         + String(rawBytes: prefix).shellQuoted)
+            }
+            if rule.isExact {
+                await SlashHint.note(forKey: prefix, client, directoryAdvice: "use --dir")
+            } else {
+                await SlashHint.note(for: prefix, client)
             }
             if !dryRun {
                 _ = try await writing(check: "kvctl rules list") {
@@ -194,12 +205,8 @@ struct RulesCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try globals.makeClient()
             let rules = try await StoredRules.read(client)
-            let text: [UInt8]
-            if let file {
-                text = try FileIO.read(file)
-            } else if let value {
-                text = value == "-" ? try FileIO.readStandardInput() : value.rawBytes
-            } else {
+            guard let text = try ValueInput.read(value, file: file) else {
+                await SlashHint.note(for: key.rawBytes, client)
                 let count = try await RuleViolations.list(
                     in: .prefix(key.rawBytes), rules, client, globals.printer)
                 if count > 0 {
@@ -211,6 +218,7 @@ struct RulesCommand: AsyncParsableCommand {
                 return
             }
             guard let entry = rules.rule(for: key.rawBytes) else {
+                RulesCommand.noteTwin(of: key) { rules.rule(for: $0) != nil }
                 return Output.write(
                     globals.printer.result("OK: \(key) has no rule", [("valid", .bool(true))]))
             }
@@ -250,6 +258,10 @@ struct RulesCommand: AsyncParsableCommand {
                 try await client.delete(request)
             }
             guard response.deleted > 0 else {
+                let rules: RuleSet? = try? await StoredRules.read(client)
+                RulesCommand.noteTwin(of: prefix) { twin in
+                    rules?.entries.contains { $0.prefix == twin } ?? false
+                }
                 throw CommandFailure(
                     "\"\(prefix)\" has no rule; kvctl rules list shows the prefixes that have one")
             }

@@ -112,9 +112,10 @@ private final class Walk {
             "undo app --dry-run", "rollback app --to 1 --dry-run", "rollback none --to 1",
             "rules set app/n integer", "rules list", "rules test app/n 5", "rules test other 5",
             "rules test app/n", "rules set app/a integer --dry-run", "rules del app/n",
-            "rollout start app --from $DIR/new --to 10%", "rollout status", "rollout abort app",
+            "rollout start app --from $DIR/new --to 10%", "rollout status", "rollout list",
+            "rollout abort app", "rollout start app/n 3 --to 10%", "rollout abort app/n",
             "rollout start app --from $DIR/new --to 10%", "rollout widen app --to 50%",
-            "rollout promote app")
+            "rollout promote app", "put app/ttl 1 --ttl 1h")
         for line in [
             "put app/b 1", "del app/b", "edit app/c", "txn", "import $DIR/in --prefix app/",
             "undo app", "rollback app --to 1",

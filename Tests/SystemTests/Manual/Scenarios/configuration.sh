@@ -57,6 +57,9 @@ scenario() {
     eventually printed subscribe "applied 300"
     eventually prints web-1 kvctl rollout status
     has_value config/limit 300
+    example pipeline
+    printed subscribe "applied 400"
+    has_value config/limit 400
     stop subscribe
 }
 twice scenario

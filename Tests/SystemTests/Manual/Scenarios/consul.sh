@@ -15,5 +15,12 @@ scenario() {
     prints 100 kvctl get shop/limit
     prints '{}' curl http://127.0.0.1:8500/v1/catalog/services
     stop start
+
+    background canary-agent
+    eventually curl -f http://127.0.0.1:8500/v1/kv/shop/limit
+    example canary
+    grep -q '^200' logs/canary
+    [ "$(curl -s 'http://127.0.0.1:8500/v1/kv/shop/limit?raw')" = 100 ]
+    stop canary-agent
 }
 twice scenario

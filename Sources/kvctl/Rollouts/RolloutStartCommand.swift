@@ -1,0 +1,166 @@
+import ArgumentParser
+import ClientCommand
+import FoundationEssentials
+import JSONCoding
+import KVClient
+import KVRollouts
+import Settings
+
+extension RolloutCommand {
+    /// `kvctl rollout start`.
+    struct Start: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Start a rollout of one key, or of the files in a directory.",
+            discussion: """
+                Files map to keys as in kvctl import; other keys are unchanged. Selection is \
+                deterministic: a subscriber in 10% is also in 20%, and stays selected across \
+                restarts.
+
+                  kvctl rollout start config --from ./new --to 10%
+                  kvctl rollout start config/limit 300 --to tier=canary
+                  kvctl rollout start config/app.yaml --file app.yaml --to 10%
+                """)
+
+        @Argument(
+            help: "The key, or with --from the key prefix; \"config\" then means \"config/\".")
+        var prefix: String
+
+        @Argument(help: "The key's new value, or \"-\" for stdin.")
+        var value: String?
+
+        @Option(help: "Read the key's new value from this file.", completion: .file())
+        var file: String?
+
+        @Option(help: "The directory with the new values.", completion: .directory)
+        var from: String?
+
+        @Option(
+            help: ArgumentHelp(
+                "Target percentage or labels: 10%, or region=eu,tier=canary.", valueName: "target"))
+        var to: String
+
+        @Flag(help: "Continue if a subscriber fails to apply the values.")
+        var continueOnFailure: Bool = false
+
+        /// The former name of `--continue-on-failure`.
+        @Flag(help: .hidden)
+        var goOn: Bool = false
+
+        @OptionGroup var files: FileTreeOptions
+
+        @OptionGroup var reason: ReasonOption
+
+        @OptionGroup var globals: GlobalOptions
+
+        func validate() throws {
+            guard [value, file, from].count(where: { $0 != nil }) == 1 else {
+                throw ValidationError("give exactly one of a value, --file and --from")
+            }
+            guard from != nil || !prefix.isEmpty && !prefix.hasSuffix("/") else {
+                throw ValidationError(
+                    "a value needs a key; for the keys under a prefix, use --from DIRECTORY")
+            }
+        }
+
+        func run() async throws {
+            let target: RolloutTarget = try Rollouts.target(to)
+            let rollouts: Rollouts = Rollouts(try globals.makeClient(reason: reason))
+            var rollout: Rollout = Rollout(
+                prefix: from == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
+                target: target, salt: String(UInt64.random(in: 0 ... .max), radix: 36))
+            (rollout.stopsOnFailure, rollout.reason) = (!(continueOnFailure || goOn), reason.text)
+            try await rollouts.checkNoOverlap(rollout.prefix)
+            let changes: [ImportPlan.Change] =
+                if let from {
+                    try await start(rollout, from: from, rollouts)
+                } else {
+                    [try await startOneKey(rollout, rollouts)]
+                }
+            await rollouts.warnIfUnmatched(rollout)
+            Output.write(
+                globals.printer.result(
+                    "staged \(Words.count(changes.count, "value")) for \(target)",
+                    [("prefix", .base64(rollout.prefix)), ("to", .string("\(target)"))]
+                        + ImportCommand.json(changes)))
+        }
+
+        private func startOneKey(
+            _ rollout: Rollout, _ rollouts: Rollouts
+        ) async throws -> ImportPlan.Change {
+            let (key, client) = (rollout.prefix, rollouts.client)
+            let content: [UInt8] = try ValueInput.read(value, file: file) ?? []
+            let stable: Etcd.KeyValue? = try await client.get(key)
+            guard stable?.value != Data(content) else {
+                throw CommandFailure(
+                    "\(prefix.shellQuoted) already has this value, so the rollout was not started")
+            }
+            if stable == nil {
+                await SlashHint.note(forKey: key, client, directoryAdvice: "use --from DIRECTORY")
+            }
+            let change: ImportPlan.Change = ImportPlan.Change(
+                key: key, kind: stable == nil ? .new : .changed)
+            ImportCommand.show([change], globals.printer)
+            try await StoredRules.check([(key, content)], client)
+            let write: KeyWrite = KeyWrite(key: Data(Rollout.valueKey(key)), value: Data(content))
+            try await rollouts.start(rollout) { isOwn in
+                try await rollouts.change(Etcd.TxnRequest([write], if: [isOwn]))
+            }
+            return change
+        }
+
+        private func start(
+            _ rollout: Rollout, from directory: String, _ rollouts: Rollouts
+        ) async throws -> [ImportPlan.Change] {
+            let client: KVClient = rollouts.client
+            let tree: FileTree = try files.read(directory)
+            var plan: ImportPlan = ImportPlan(
+                directory: directory.rawBytes, prefix: DirectoryPrefix(prefix.rawBytes))
+            try await plan.compare(tree.files, with: client)
+            for failure in plan.failures { Output.printError(failure) }
+            guard tree.failures.isEmpty, plan.failures.isEmpty else {
+                throw CommandFailure("some files could not be read, so the rollout was not started")
+            }
+            guard !plan.changes.isEmpty else {
+                throw CommandFailure(
+                    "the files in \(directory) match the stable values, so the rollout was not started"
+                )
+            }
+            ImportCommand.show(plan.changes, globals.printer)
+            if plan.unchangedCount > 0 {
+                await UnconfirmedChanges.warn(below: rollout.prefix, except: nil, globals, client)
+            } else {
+                await SlashHint.note(for: rollout.prefix, client)
+            }
+            if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }) {
+                let key: String = String(rawBytes: other.key)
+                throw CommandFailure(
+                    "a rollout covers only the keys under \(key)/, not \(key) itself; remove the file "
+                        + "\(String(rawBytes: other.file ?? [])), and change that key with kvctl put"
+                )
+            }
+            try await rollouts.start(rollout) { try await stage(plan, if: $0, client) }
+            return plan.changes
+        }
+
+        private func stage(_ plan: ImportPlan, if isOwn: Etcd.Compare, _ client: KVClient)
+            async throws
+        {
+            let writer: ImportWriter = ImportWriter(
+                ChangeWriter(client), timeout: globals.connection.commandTimeout.duration,
+                to: ImportWriter.Destination(
+                    place: Rollout.valueKey,
+                    condition: (isOwn, "another client has aborted this rollout")))
+            var failures: [String] = []
+            try await writer.writeBatches(plan) { _, failure in
+                if let failure { failures.append(failure) }
+            }
+            // Print each distinct error once.
+            for failure in Set(failures).sorted() { Output.printError(failure) }
+            guard failures.isEmpty else {
+                throw CommandFailure(
+                    "could not stage \(Words.count(failures.count, "value")), so the rollout was not started"
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,51 @@
+import Foundation
+import KVClient
+import Testing
+
+@testable import kvctl
+
+@Suite("The progress of a rollout")
+struct RolloutProgressTests {
+    /// The progress of a rollout that staged `c/a` at revision 10 and was published at 11.
+    private func progress(_ statuses: [String: String]) -> RolloutProgress {
+        func pair(_ key: String, _ value: String) -> Etcd.KeyValue {
+            var pair: Etcd.KeyValue = Etcd.KeyValue()
+            (pair.key, pair.value, pair.modRevision) = (Data(key.utf8), Data(value.utf8), 10)
+            return pair
+        }
+        let entry: Rollouts.Entry = Rollouts.Entry(
+            rollout: .init(prefix: Array("c/".utf8), target: .share(100), salt: ""), revision: 11,
+            values: [pair("martlet/rollouts/values/c/a", "")])
+        return RolloutProgress(
+            entry, statuses.compactMap { .init(pair("martlet/instances/\($0)", $1)) })
+    }
+
+    @Test(
+        "a status counts only if it shows this rollout",
+        arguments: [
+            (#"{"revision":10,"inRollout":true,"rollouts":[7,11]}"#, true),
+            (#"{"revision":20,"inRollout":true,"rollouts":[7]}"#, false),
+            (#"{"revision":10,"inRollout":true,"rollouts":[11],"refusal":"no"}"#, false),
+            // Released subscribers do not name their rollouts.
+            (#"{"revision":10,"inRollout":true}"#, true),
+            (#"{"revision":9,"inRollout":true}"#, false), (#"{"revision":20}"#, false),
+        ])
+    func applied(status: String, isComplete: Bool) {
+        #expect(progress(["web/c/": status]).isComplete == isComplete)
+    }
+
+    @Test("every reader of a subscriber must apply the values, and one that vanishes is awaited")
+    func pending() {
+        let done: String = #"{"revision":10,"inRollout":true}"#
+        let earlier: RolloutProgress = progress([
+            "a/c/": done, "b/c/": done, "b/c/ (Consul prefix)": #"{"reader":"Consul prefix"}"#,
+            "other/c/b/": "{}",
+        ])
+        #expect(
+            earlier.summary == "1 of 2 selected subscribers applied the staged values; pending: b")
+        var later: RolloutProgress = progress(["a/c/": done])
+        #expect(later.isComplete)
+        later.keepPending(of: earlier)
+        #expect(!later.isComplete)
+    }
+}
