@@ -108,8 +108,13 @@ final class ValueValidator: @unchecked Sendable {
             let end: NIODeadline = .now() + Self.checkTime
             var response: ValueCheckResponse = ValueCheckResponse(header: header)
             for pair in values.pairs {
-                response.add(
-                    pair, rejectionReason: checker.reason(against: pair.value, under: pair.key))
+                let reason: String? =
+                    if let syntax = SyntaxCheck(pair.key) {
+                        syntax.reason(against: pair.value)
+                    } else {
+                        checker.reason(against: pair.value, under: pair.key)
+                    }
+                response.add(pair, rejectionReason: reason)
                 if .now() > end { break }
             }
             return response.encode()
@@ -152,7 +157,7 @@ extension ValueCheckRequest {
         var puts = TxnRequest()
         puts.success = pairs.map { pair in
             var put = PutRequest()
-            (put.key, put.value) = (pair.key, pair.value)
+            (put.key, put.value) = (SyntaxCheck(pair.key)?.target ?? pair.key, pair.value)
             return .put(put)
         }
         return puts

@@ -1,0 +1,31 @@
+import Validation
+
+/// A `CheckValues` pair whose key is `martlet/syntax/FORMAT/KEY`. It asks whether a value for `KEY`
+/// is well-formed JSON or YAML, whichever rule applies to `KEY`. Writes are never checked this way.
+struct SyntaxCheck {
+    private static let formats: [String] = ["json", "yaml"]
+
+    private let format: String
+    /// The key whose write permission the check needs.
+    let target: ArraySlice<UInt8>
+
+    /// Returns nil for any other key.
+    init?(_ key: ArraySlice<UInt8>) {
+        for format in Self.formats {
+            let prefix: [UInt8] = Array("martlet/syntax/\(format)/".utf8)
+            if key.count > prefix.count, key.starts(with: prefix) {
+                (self.format, target) = (format, key.dropFirst(prefix.count))
+                return
+            }
+        }
+        return nil
+    }
+
+    /// Returns why the value is malformed, or nil if it is well-formed.
+    func reason(against value: ArraySlice<UInt8>) -> String? {
+        guard let rule = try? ValidationRule(Array(format.utf8)) else {
+            preconditionFailure("every format must be a rule type")
+        }
+        return rule.check(Array(value)).map { "\($0)" }
+    }
+}
