@@ -16,6 +16,9 @@ static const unsigned char icon_svg[] = {
 static const unsigned char app_js[] = {
 #embed "Files/app.js"
 };
+static const unsigned char bidi_js[] = {
+#embed "Files/bidi.js"
+};
 static const unsigned char bytes_js[] = {
 #embed "Files/bytes.js"
 };
@@ -33,6 +36,9 @@ static const unsigned char cluster_js[] = {
 };
 static const unsigned char codefield_js[] = {
 #embed "Files/codefield.js"
+};
+static const unsigned char conflict_js[] = {
+#embed "Files/conflict.js"
 };
 static const unsigned char diff_js[] = {
 #embed "Files/diff.js"
@@ -61,14 +67,23 @@ static const unsigned char instances_js[] = {
 static const unsigned char keypane_js[] = {
 #embed "Files/keypane.js"
 };
+static const unsigned char keyrule_js[] = {
+#embed "Files/keyrule.js"
+};
 static const unsigned char keys_js[] = {
 #embed "Files/keys.js"
+};
+static const unsigned char keystatus_js[] = {
+#embed "Files/keystatus.js"
 };
 static const unsigned char leases_js[] = {
 #embed "Files/leases.js"
 };
 static const unsigned char listing_js[] = {
 #embed "Files/listing.js"
+};
+static const unsigned char listvalues_js[] = {
+#embed "Files/listvalues.js"
 };
 static const unsigned char live_js[] = {
 #embed "Files/live.js"
@@ -82,11 +97,23 @@ static const unsigned char member_js[] = {
 static const unsigned char memory_js[] = {
 #embed "Files/memory.js"
 };
+static const unsigned char merge_js[] = {
+#embed "Files/merge.js"
+};
+static const unsigned char notes_js[] = {
+#embed "Files/notes.js"
+};
 static const unsigned char overrides_js[] = {
 #embed "Files/overrides.js"
 };
+static const unsigned char pendinglist_js[] = {
+#embed "Files/pendinglist.js"
+};
 static const unsigned char permissions_js[] = {
 #embed "Files/permissions.js"
+};
+static const unsigned char preview_js[] = {
+#embed "Files/preview.js"
 };
 static const unsigned char reserved_js[] = {
 #embed "Files/reserved.js"
@@ -96,6 +123,9 @@ static const unsigned char revert_js[] = {
 };
 static const unsigned char revoke_js[] = {
 #embed "Files/revoke.js"
+};
+static const unsigned char rolloutcontrol_js[] = {
+#embed "Files/rolloutcontrol.js"
 };
 static const unsigned char rolloutlist_js[] = {
 #embed "Files/rolloutlist.js"
@@ -109,6 +139,9 @@ static const unsigned char rules_js[] = {
 static const unsigned char saving_js[] = {
 #embed "Files/saving.js"
 };
+static const unsigned char search_js[] = {
+#embed "Files/search.js"
+};
 static const unsigned char services_js[] = {
 #embed "Files/services.js"
 };
@@ -121,6 +154,15 @@ static const unsigned char validation_js[] = {
 static const unsigned char value_js[] = {
 #embed "Files/value.js"
 };
+static const unsigned char valuecheck_js[] = {
+#embed "Files/valuecheck.js"
+};
+static const unsigned char valuescan_js[] = {
+#embed "Files/valuescan.js"
+};
+static const unsigned char wills_js[] = {
+#embed "Files/wills.js"
+};
 
 #define ASSET(name, extension) {#name "." #extension, name##_##extension, sizeof name##_##extension}
 
@@ -129,12 +171,14 @@ static const martlet_web_asset assets[] = {
     ASSET(style, css),
     ASSET(icon, svg),
     ASSET(app, js),
+    ASSET(bidi, js),
     ASSET(bytes, js),
     ASSET(changelog, js),
     ASSET(changes, js),
     ASSET(changetable, js),
     ASSET(cluster, js),
     ASSET(codefield, js),
+    ASSET(conflict, js),
     ASSET(diff, js),
     ASSET(dom, js),
     ASSET(editor, js),
@@ -144,26 +188,38 @@ static const martlet_web_asset assets[] = {
     ASSET(history, js),
     ASSET(instances, js),
     ASSET(keypane, js),
+    ASSET(keyrule, js),
     ASSET(keys, js),
+    ASSET(keystatus, js),
     ASSET(leases, js),
     ASSET(listing, js),
+    ASSET(listvalues, js),
     ASSET(live, js),
     ASSET(login, js),
     ASSET(member, js),
     ASSET(memory, js),
+    ASSET(merge, js),
+    ASSET(notes, js),
     ASSET(overrides, js),
+    ASSET(pendinglist, js),
     ASSET(permissions, js),
+    ASSET(preview, js),
     ASSET(reserved, js),
     ASSET(revert, js),
     ASSET(revoke, js),
+    ASSET(rolloutcontrol, js),
     ASSET(rolloutlist, js),
     ASSET(rollouts, js),
     ASSET(rules, js),
     ASSET(saving, js),
+    ASSET(search, js),
     ASSET(services, js),
     ASSET(spans, js),
     ASSET(validation, js),
     ASSET(value, js),
+    ASSET(valuecheck, js),
+    ASSET(valuescan, js),
+    ASSET(wills, js),
 };
 
 const martlet_web_asset *martlet_web_assets(size_t *count) {

@@ -19,7 +19,7 @@ import * as services from './services.js';
 
 const views = { keys, cluster, leases, live, changes, rules, services };
 const shortcuts = [
-  ['/', 'search for keys'], ['↑ ↓', 'move in the list'],
+  ['/', 'search keys and values'], ['↑ ↓', 'move in the list'],
   ['→ or Enter', 'open a prefix or key'], ['←', 'go to the parent prefix'],
   ['n', 'new key'], ['e', 'edit the open key'], ['Ctrl-S', 'review the edit, then save it'],
   ['Esc', 'back, or close'], ['1 … 7', 'keys, cluster, leases, live, changes, rules, services'],

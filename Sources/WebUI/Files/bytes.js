@@ -82,7 +82,13 @@ export const prefixRange = (prefix) => ({
   range_end: toBase64(prefixEnd(prefix)),
 });
 
-export const fromBase64 = (text = '') => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
+export function fromBase64(text = '') {
+  const binary = atob(text);
+  // A search decodes megabytes, and `Uint8Array.from` is many times slower than this loop.
+  const bytes = new Uint8Array(binary.length);
+  for (let index = 0; index < binary.length; index += 1) bytes[index] = binary.charCodeAt(index);
+  return bytes;
+}
 
 export function toBase64(bytes) {
   let binary = '';

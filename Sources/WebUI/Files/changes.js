@@ -1,13 +1,12 @@
 // What people have changed, what waits for a confirmation, and which instances run what.
 
-import { fromBase64, keyFrom, keyText } from './bytes.js';
+import { keyFrom, keyText } from './bytes.js';
 import { readPage } from './changelog.js';
 import { changeRows, heads } from './changetable.js';
-import { button, el, failure, number, plural, say, show } from './dom.js';
+import { button, el, failure, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
-import { noteText } from './memory.js';
+import { PendingList } from './pendinglist.js';
 import { confirmAndRevert } from './revert.js';
-import { confirmAndRevoke } from './revoke.js';
 import { RolloutList } from './rolloutlist.js';
 
 const changesAtOnce = 50;
@@ -30,12 +29,13 @@ class ChangesView {
       'aria-label': 'Key prefix', autocapitalize: 'off', autocomplete: 'off',
       input: () => this.typed(),
     });
-    this.waiting = el('section', { 'aria-label': 'Pending confirmations' });
-    this.rollouts = new RolloutList(() => this.refreshNow());
+    this.waiting = new PendingList(el('h2', {}, 'Pending confirmations'), () => this.refreshNow());
+    this.trouble = el('div', {});
+    this.rollouts = new RolloutList(page, () => this.refreshNow());
     this.rows = el('tbody');
     this.problem = el('div', {});
     this.foot = el('div', { class: 'foot tools', 'aria-live': 'polite' });
-    place.append(el('h1', {}, 'Changes'), this.waiting, this.rollouts.node,
+    place.append(el('h1', {}, 'Changes'), this.trouble, this.waiting.node, this.rollouts.node,
       el('div', { class: 'tools' }, this.prefix), this.problem,
       el('div', { class: 'scroll' }, el('table', { class: 'change-log' },
         el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)),
@@ -72,51 +72,14 @@ class ChangesView {
     const { signal } = this.#ending;
     try {
       const { pending = [] } = await call('memory/wills', {}, signal);
-      const left = await Promise.all(pending.map(({ lease }) =>
-        call('lease/timetolive', { ID: lease }, signal)));
-      // Nothing moves under whoever stands on one of these buttons.
-      if (!this.waiting.contains(document.activeElement)) this.showWaiting(pending, left);
+      await this.waiting.show(pending, signal);
       await this.rollouts.refresh(signal);
+      show(this.trouble);
     } catch (error) {
       if (error.name === 'AbortError') return;
-      show(this.waiting, failure(error));
+      show(this.trouble, failure(error));
     }
     this.refreshing = setTimeout(() => this.refresh(), refreshMilliseconds);
-  }
-
-  showWaiting(pending, left) {
-    show(this.waiting, pending.length > 0 && el('h2', {}, 'Pending confirmations'),
-      pending.map(({ lease, note = {}, keys = [], key_count: count = 0 }, index) => {
-        const rest = Number(count) - keys.length;
-        const names = keys.map((key) => keyText(fromBase64(key))).join(', ');
-        const seconds = number(left[index].TTL ?? 0);
-        return el('div', { class: 'tools' },
-          el('p', {}, `${noteText(note)} — ${names || 'a last will'}`,
-            rest > 0 && ` and ${number(rest)} more`,
-            `, ${Number(count) > 0 ? 'reverted' : 'runs'} in ${seconds} s`),
-          button(Number(count) > 0 ? 'Confirm' : 'Cancel the last will', () => this.decide(lease, true), { class: 'main' }),
-          button(Number(count) > 0 ? 'Revert now …' : 'Run it now …', () => this.decide(lease, false)));
-      }));
-  }
-
-  async decide(lease, isKept) {
-    show(this.problem);
-    try {
-      const revoke = () => call('lease/revoke', { ID: lease });
-      if (isKept) {
-        await call('memory/will', { lease });
-        // Revoking only tidies up, and would delete attached keys. The lease expires anyway.
-        await call('lease/timetolive', { ID: lease, keys: true })
-          .then(({ keys }) => keys || revoke()).catch(() => {});
-        say('Confirmed.');
-      } else if (await confirmAndRevoke(lease, 'Revoke its lease now?')) {
-        say('The lease is revoked.');
-      }
-    } catch (error) {
-      show(this.problem, failure(error));
-    }
-    document.activeElement?.blur();
-    this.refreshNow();
   }
 
   refreshNow() {

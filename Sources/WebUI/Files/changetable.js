@@ -1,10 +1,12 @@
 // The rows of the Changes view. Reserved keys appear as events of rules and rollouts.
 
+import { prose } from './bidi.js';
 import { concat, keyText } from './bytes.js';
 import { readChanges } from './changelog.js';
 import { button, el, failure } from './dom.js';
 import { parentOf } from './listing.js';
-import { mayWrite } from './permissions.js';
+import { authorOf } from './notes.js';
+import { mayEdit } from './permissions.js';
 import { classify, nameOf, reserved } from './reserved.js';
 import { readRecord } from './rollouts.js';
 import { keySpan, prefixSpan } from './spans.js';
@@ -56,7 +58,7 @@ async function details(listed, { page, signal, revert }) {
     !change.before && change.kv?.version !== '1' && el('p', { class: 'quiet' }, 'The previous value is not retained.'),
     comparison(change.before?.value ?? nothing, change.kv?.value ?? nothing),
     el('div', { class: 'actions' },
-      mayWrite(keySpan(key)) && button('Revert …', () => revert(change)),
+      mayEdit(key) && button('Revert …', () => revert(change)),
       kind === 'key' && el('a', { href: page.address('keys', { in: parentOf(key), key }) }, 'Open the key'),
       kind === 'rule' && el('a', { href: page.address('rules') }, 'Open the rules')),
   ];
@@ -77,11 +79,11 @@ function row(change, event, context) {
   const isKey = classify(key).kind === 'key';
   const line = el('tr', {},
     el('td', { class: 'figure' }, note.time && new Date(Number(note.time)).toLocaleString()),
-    el('td', { title: note.address }, note.user || note.address?.replace(/:\d+$/, ''),
+    el('td', { title: note.address }, prose(authorOf(note)),
       note.automatic && el('span', { class: 'quiet' }, ' (automatic)')),
     el('td', { class: event === 'deleted' && 'bad' }, event),
     el('td', { class: isKey ? 'key' : 'event' }, isKey ? keyText(key) : nameOf(key)),
-    el('td', { class: 'reason' }, note.reason), el('td', { class: 'figure' }, String(revision)),
+    el('td', { class: 'reason' }, prose(note.reason)), el('td', { class: 'figure' }, String(revision)),
     el('td', {}, toggle));
   return line;
 }

@@ -13,6 +13,16 @@ export function difference(before, after) {
   const isWhole = [before, after].every((text) => text === '' || text.endsWith('\n'));
   const [old, now] = [before, after].map((text) =>
     (text === '' ? [] : text.slice(0, isWhole ? -1 : undefined).split('\n')));
+  return lineDifference(old, now);
+}
+
+/**
+ * The same for two lists of lines.
+ * @param {string[]} old
+ * @param {string[]} now
+ * @returns {{kind: ' ' | '-' | '+', text: string}[]}
+ */
+export function lineDifference(old, now) {
   let start = 0;
   while (start < old.length && start < now.length && old[start] === now[start]) start += 1;
   let oldEnd = old.length;

@@ -1,5 +1,7 @@
 // The page is built of nodes, never of markup, so that what stands in keys and values stays text.
 
+import { inOrder } from './bidi.js';
+
 /** An element with attributes, listeners (whatever is a function) and children. */
 export function el(name, attributes = {}, ...children) {
   return fill(document.createElement(name), attributes, children);
@@ -21,7 +23,8 @@ function fill(node, attributes, children) {
 
 /** A condition that doesn't hold stands for no child. */
 const present = (children) =>
-  children.flat(Infinity).filter((child) => child != null && child !== false && child !== '');
+  children.flat(Infinity).filter((child) => child != null && child !== false && child !== '')
+    .map((child) => (typeof child === 'string' ? inOrder(child) : child));
 
 /** Puts these in place of what a node holds. */
 export const show = (node, ...children) => node.replaceChildren(...present(children));
@@ -49,7 +52,7 @@ export function size(byteCount) {
 /** Tells what has happened: at the foot of the page, and to screen readers. */
 export function say(text) {
   const place = document.getElementById('notice');
-  place.textContent = text;
+  show(place, text);
   clearTimeout(say.timer);
   say.timer = setTimeout(() => { place.textContent = ''; }, 6_000);
 }

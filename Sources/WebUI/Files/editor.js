@@ -3,10 +3,12 @@
 
 import { fromBase64, isEqual, keyFrom, keyText, toBase64 } from './bytes.js';
 import { CodeField } from './codefield.js';
+import { Conflict } from './conflict.js';
 import { ask, button, el, failure, say, show } from './dom.js';
+import { mayEdit } from './permissions.js';
 import { Saving } from './saving.js';
 import { Validation } from './validation.js';
-import { comparison, indented, inspect, jsonFault, typing } from './value.js';
+import { comparison, indented, jsonFault, typing } from './value.js';
 
 /** What was typed and not saved, by key: going elsewhere and back finds it again. */
 const drafts = new Map();
@@ -24,17 +26,25 @@ export class Editor {
   /**
    * `kv` is what the key holds now, or null; `key` is null for one whose name is still to be typed,
    * below `folder`. `bytes` is what to begin with, if that isn't the present value. `finished` is
-   * told the key that was saved, or null.
+   * told the key that was saved, or null. `cautions` is shown while editing and reviewing. `rebased`
+   * is called when a concurrent change has been merged into the edit.
    */
-  constructor({ key, kv, folder, bytes, finished }) {
+  constructor({ key, kv, folder, bytes, cautions, rebased, finished }) {
     const draft = drafts.get(draftName(key));
     this.key = key;
     this.kv = draft ? draft.kv : kv;
+    this.cautions = cautions;
+    this.rebased = rebased;
     this.finished = finished;
     this.typing = draft?.typing ?? typing(bytes ?? kv?.value ?? new Uint8Array());
     this.name = key ? null : el('input', {
       id: 'new-key', value: draft?.name ?? keyText(folder), spellcheck: 'false',
-      autocapitalize: 'off', autocomplete: 'off', input: () => this.keepDraft(),
+      autocapitalize: 'off', autocomplete: 'off',
+      input: () => {
+        // A conflict may have made the value of the former name the base.
+        this.kv = null;
+        this.keepDraft();
+      },
     });
     this.text = el('textarea', {
       id: 'new-value', spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off',
@@ -43,12 +53,15 @@ export class Editor {
     this.text.value = draft?.text ?? this.typing.text;
     this.field = new CodeField(this.text);
     this.validation = new Validation(this.field, () => ({
-      key: this.key ?? keyFrom(this.name.value), value: this.typing.bytes(this.text.value),
-    }), () => this.step === 'write' || this.write());
+      key: this.target, value: this.typing.bytes(this.text.value), former: this.kv?.value,
+    }), () => this.step === 'write' || this.write(), () => this.labelSave());
     for (const input of [this.name, this.text]) input?.addEventListener('input', () => this.validation.schedule());
     this.node = el('section', { class: 'editor', 'aria-label': 'Editor' });
     if (bytes) this.keepDraft();
   }
+
+  /** The key that saving writes. */
+  get target() { return this.key ?? keyFrom(this.name.value); }
 
   keepDraft() {
     const { kv, typing, text, name } = this;
@@ -59,7 +72,7 @@ export class Editor {
   write() {
     this.step = 'write';
     this.problem = el('div', {});
-    show(this.node,
+    show(this.node, this.cautions,
       this.name && [el('label', { for: 'new-key' }, 'Key'), this.name],
       el('label', { for: 'new-value' }, this.typing.isText ? 'Value' : 'Value, in hexadecimal'),
       this.validation.rule, this.field.node, this.validation.problem, this.problem,
@@ -90,6 +103,9 @@ export class Editor {
     try {
       this.value = this.typing.bytes(this.text.value);
       if (this.name && !this.name.value) throw new Error('Enter a key.');
+      if (!mayEdit(this.target)) {
+        throw new Error(`Your roles do not grant read and write permission for ${keyText(this.target)}.`);
+      }
     } catch (error) {
       return this.complain(error);
     }
@@ -102,27 +118,44 @@ export class Editor {
   compare(title, ...remarks) {
     this.step = 'review';
     const before = this.kv?.value ?? new Uint8Array();
-    const fault = this.kv && inspect(before).kind === 'JSON' && inspect(this.value).kind !== 'JSON'
-      ? jsonFault(this.text.value) : null;
     this.problem = el('div', {});
-    const save = button('Save', () => this.save(save), { class: 'main', title: 'Ctrl-S' });
+    this.saveButton = button('Save', () => this.save(), { class: 'main', title: 'Ctrl-S' });
+    this.labelSave();
     this.saving ??= new Saving();
-    show(this.node,
-      el('h3', {}, title), remarks,
-      fault && el('p', { class: 'failure' }, `The value is no longer valid JSON: ${fault}`),
+    this.saving.offerFor(this.target);
+    const heading = el('h3', { tabindex: -1 }, title);
+    show(this.node, heading, remarks, this.cautions,
       comparison(before, this.value), this.validation.problem, this.saving.fields, this.problem,
-      el('div', { class: 'actions' }, save,
-        button('Back to editing', () => this.write(), { title: 'Esc' }),
-        button('Discard', () => this.end(null))));
-    save.focus();
-    this.validation.check();
-    this.saveButton = save;
+      el('div', { class: 'actions' }, this.saveButton, this.waysBack()));
+    // After a conflict, a repeated Enter must not save what the user has not read.
+    (remarks.length > 0 ? heading : this.saveButton).focus();
+    this.checking = this.validation.check();
   }
 
-  async save(control) {
-    if (control.disabled) return;
-    control.disabled = true;
-    const key = toBase64(this.key ?? keyFrom(this.name.value));
+  waysBack() {
+    return [button('Back to editing', () => this.write(), { title: 'Esc' }), button('Discard', () => this.end(null))];
+  }
+
+  labelSave() {
+    if (this.saveButton) this.saveButton.textContent = this.validation.warning ? 'Save anyway' : 'Save';
+  }
+
+  /** The editor takes no input meanwhile, because the outcome replaces or discards its text. */
+  async save() {
+    const seen = this.validation.warning;
+    this.node.inert = true;
+    await this.checking;
+    // A warning that arrives after the click has not been read.
+    const isWarned = this.validation.warning !== null && this.validation.warning !== seen;
+    const next = isWarned ? null : await this.send();
+    this.node.inert = false;
+    if (next) next();
+    else this.node.querySelector('h3').focus();
+  }
+
+  /** Writes the value, and returns the editor's next step; nothing after an error. */
+  async send() {
+    const key = toBase64(this.target);
     const put = { key, value: toBase64(this.value), ignore_lease: this.kv !== null };
     try {
       const answer = await this.saving.carryOut({
@@ -134,17 +167,17 @@ export class Editor {
       });
       if (answer.succeeded) {
         say(`Saved at revision ${answer.header.revision}.${this.saving.remark}`);
-        return this.end(fromBase64(key));
+        return () => this.end(fromBase64(key));
       }
-      this.meet(answer.responses[0].response_range.kvs?.[0], fromBase64(key));
+      return () => this.meet(answer.responses[0].response_range.kvs?.[0], fromBase64(key));
     } catch (error) {
-      control.disabled = false;
       if (error.leavesDoubt) {
         error.message +=
           ' The outcome is unknown. Saving again is safe.';
       }
-      this.validation.report(null);
+      if (!this.validation.warning) this.validation.report(null);
       this.complain(error);
+      return null;
     }
   }
 
@@ -155,21 +188,42 @@ export class Editor {
       say(`Saved at revision ${theirs.mod_revision}.`);
       return this.end(key);
     }
-    const wasThere = this.kv !== null;
-    this.kv = theirs;
-    this.keepDraft();
-    if (!theirs) {
-      return this.compare('The key was deleted concurrently', el('p', {},
-        'Nothing was saved. Saving again recreates it.'));
+    const conflict = new Conflict(key, this.kv, this.value, theirs);
+    if (conflict.isResolved) {
+      return this.rebase(conflict, theirs, 'You changed different lines, so your edit is merged into the new value.');
     }
-    const title = wasThere ? 'The key was modified concurrently' : 'This key already exists';
-    this.compare(title, el('p', {},
-      `Nothing was saved: the key was changed at revision ${theirs.mod_revision}. `,
-      'The diff now compares your text with the new value.'));
+    // The base stays as it is until the user has chosen, so that saving meets the conflict again.
+    this.step = 'resolve';
+    const heading = el('h3', { tabindex: -1 }, conflict.title);
+    const proceed = button('Review the result', () => this.rebase(conflict, theirs, 'Your choices are applied.'),
+      { class: 'main', disabled: true });
+    show(this.node, heading, conflict.node,
+      el('p', {}, 'Nothing was saved. Choose what to keep where the changes conflict.'),
+      el('div', { class: 'choices', change: () => { proceed.disabled = !conflict.isResolved; } },
+        conflict.choices.map(({ node }) => node)),
+      el('div', { class: 'actions' }, proceed, this.waysBack()));
+    heading.focus();
+  }
+
+  /** Continues with the result of a conflict, as an edit of their value. */
+  rebase(conflict, theirs, remark) {
+    const value = conflict.result();
+    if (value === null || (theirs && isEqual(value, theirs.value))) {
+      say('There is nothing left to save.');
+      return this.end(this.target);
+    }
+    this.rebased();
+    this.kv = theirs;
+    this.value = value;
+    this.typing = typing(value);
+    this.text.value = this.typing.text;
+    this.field.refresh();
+    this.keepDraft();
+    this.compare(conflict.title, conflict.node, el('p', {}, `Nothing was saved yet. ${remark} Review the result:`));
   }
 
   async leave() {
-    const isChanged = this.text.value !== this.typing.text;
+    const isChanged = this.text.value !== typing(this.kv?.value ?? new Uint8Array()).text;
     if (isChanged && !await ask('Discard your edits?', '', 'Discard')) return;
     this.end(null);
   }
@@ -181,9 +235,10 @@ export class Editor {
 
   /** True if the key was for the editor. */
   pressed(event) {
+    if (this.node.inert) return event.key === 'Escape';
     if ((event.ctrlKey || event.metaKey) && event.key === 's') {
       if (this.step === 'write') this.review();
-      else this.save(this.saveButton);
+      else if (this.step === 'review' && !event.repeat) this.save();
       return true;
     }
     if (event.key !== 'Escape') return false;

@@ -20,7 +20,7 @@ export class CallError extends Error {
 }
 
 export const codes = {
-  unanswered: -1, deadline: 4, permissionDenied: 7, outOfRange: 11, unavailable: 14,
+  unanswered: -1, tooLarge: -2, deadline: 4, permissionDenied: 7, outOfRange: 11, unavailable: 14,
   unauthenticated: 16,
 };
 
@@ -39,20 +39,20 @@ const errorOf = (body) => {
 };
 
 function unanswered(error) {
-  if (error.name === 'AbortError') return error;
+  if (error.name === 'AbortError' || error instanceof CallError) return error;
   return new CallError('This member does not respond.', codes.unanswered);
 }
 
 /**
  * Asks for one answer. It fails with a `CallError`, or with an `AbortError` if `signal` says so. Where
  * users count it asks who it is first. With a reason, be it empty, a change counts as a person's, and is
- * kept.
+ * kept. A response of more than `maxBytes` is cancelled, and fails with `codes.tooLarge`.
  */
-export async function call(method, request = {}, signal = null, reason = null) {
+export async function call(method, request = {}, signal = null, reason = null, maxBytes = Infinity) {
   for (;;) {
     const used = token();
     try {
-      return await callOnce(method, request, signal, used, reason);
+      return await callOnce(method, request, signal, used, reason, maxBytes);
     } catch (error) {
       if (!isStranger(error)) throw error;
       // Another call may have brought a new one meanwhile.
@@ -61,7 +61,27 @@ export async function call(method, request = {}, signal = null, reason = null) {
   }
 }
 
-async function callOnce(method, request, signal, token, reason = null) {
+/**
+ * @param {Response} response
+ * @param {number} maxBytes
+ * @returns {Promise<object>}
+ */
+async function readBody(response, maxBytes) {
+  if (maxBytes === Infinity) return response.json();
+  const reader = response.body.getReader();
+  const decoder = new TextDecoder();
+  let text = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    text += decoder.decode(part.value, { stream: true });
+    if (text.length > maxBytes) {
+      await reader.cancel();
+      throw new CallError('The response is too large.', codes.tooLarge);
+    }
+  }
+  return JSON.parse(text);
+}
+
+async function callOnce(method, request, signal, token, reason = null, maxBytes = Infinity) {
   const limit = AbortSignal.timeout(answerLimitMilliseconds);
   let response;
   let body;
@@ -78,7 +98,7 @@ async function callOnce(method, request, signal, token, reason = null) {
       body: JSON.stringify(request),
       signal: signal ? AbortSignal.any([signal, limit]) : limit,
     });
-    body = await response.json();
+    body = await readBody(response, maxBytes);
   } catch (error) {
     throw unanswered(error);
   }

@@ -8,14 +8,17 @@ import { toBase64 } from './bytes.js';
 import { CallError, codes, converse } from './gateway.js';
 import { button, el, failure, size } from './dom.js';
 import { readKey } from './listing.js';
-import { keptChanges, noteText } from './memory.js';
+import { keptPage } from './memory.js';
+import { noteView, readNotes } from './notes.js';
 import { comparison } from './value.js';
 
 const versionsAtOnce = 20;
+const bytesAtOnce = 2_000_000;
+const maxDeletions = 10_000;
 /** A member passes over a question for its progress while a watch still reads the past. */
 const questionPauseMilliseconds = 30;
 
-/** The revisions at which a key was deleted, newest first. */
+/** The revisions at which a key was deleted, newest first; null if there are too many. */
 async function deletionsOf(key, signal) {
   const revisions = [];
   let send;
@@ -31,6 +34,7 @@ async function deletionsOf(key, signal) {
   try {
     return await converse('watch', signal, opened, (answer) => {
       for (const event of answer.events ?? []) revisions.unshift(Number(event.kv.mod_revision));
+      if (revisions.length > maxDeletions) return null;
       if (answer.canceled && !answer.compact_revision) {
         throw new CallError(answer.cancel_reason, codes.unavailable);
       }
@@ -45,46 +49,66 @@ async function deletionsOf(key, signal) {
 }
 
 /**
+ * The next manual changes up to a compacted revision, with the values that they replaced.
+ * @param {Uint8Array} key
+ * @param {number} revision
+ * @param {AbortSignal} signal
+ * @returns {Promise<{changes: object[], more: boolean}>}
+ */
+async function retainedUpTo(key, revision, signal) {
+  const read = (end, limit) =>
+    keptPage({ key: toBase64(key), before_revision: String(end + 1), limit: String(limit) }, signal);
+  // The change after that revision is listed already, but may hold the value before it.
+  const [next, page] = await Promise.all([read(revision + 1, 1), read(revision, versionsAtOnce)]);
+  const changes = [...next.changes.filter((change) => change.revision > revision), ...page.changes]
+    .flatMap((change) => [change, change.before && { revision: Number(change.before.mod_revision), kv: change.before }]);
+  return { changes: changes.filter((change) => change && change.revision <= revision), more: page.more };
+}
+
+/**
  * Gives a function that reads the next older changes: `{changes, reason}`, with a reason at the
  * end.
  */
-async function pastOf(key, signal) {
-  const [deletions, kept] = await Promise.all([
-    deletionsOf(key, signal), keptChanges({ key: toBase64(key) }, signal),
-  ]);
-  const noteAt = (revision) => kept.changes.find((change) => change.revision === revision)?.note;
+function pastOf(key, signal) {
+  let deletions;
   let next = '0';
   return async () => {
     let revision = next;
+    let byteCount = 0;
     const changes = [];
     // Only now: what fails in between is read again.
-    const end = (reason) => {
+    const end = async (reason) => {
+      const notes = changes.length === 0 ? []
+        : await readNotes(key, { upTo: changes[0].revision, limit: changes.length }, signal);
+      for (const change of changes) change.note = notes.find((noted) => noted.revision === change.revision)?.note;
       next = revision;
       return { changes, reason };
     };
-    while (changes.length < versionsAtOnce) {
+    while (changes.length < versionsAtOnce && (byteCount < bytesAtOnce || changes.length < 2)) {
       let kv;
       try {
         kv = await readKey(key, revision, signal);
       } catch (error) {
         if (error.code !== codes.outOfRange) throw error;
         // Of the rest people's changes are left, with what they replaced.
-        const older = kept.changes.filter((change) => change.revision <= Number(revision))
-          .flatMap((change) => [change, change.before && {
-            revision: Number(change.before.mod_revision), kv: change.before,
-          }]).filter(Boolean);
-        return { changes: [...changes, ...older],
-          reason: 'Older revisions are compacted; only manual changes are retained.' };
+        const older = await retainedUpTo(key, Number(revision), signal);
+        changes.push(...older.changes);
+        if (!older.more) return end('Older revisions are compacted; only manual changes are retained.');
+        revision = String(changes.at(-1).revision - 1);
+        break;
       }
       if (kv) {
         const made = Number(kv.mod_revision);
-        changes.push({ revision: made, kv, note: noteAt(made) });
+        changes.push({ revision: made, kv });
+        byteCount += kv.value.length;
         revision = String(kv.mod_revision - 1);
       } else {
+        deletions ??= await deletionsOf(key, signal);
+        if (!deletions) return end('The key was deleted too often to list its earlier versions. Use kvctl history.');
         const bound = revision === '0' ? Infinity : Number(revision);
         const deletion = deletions.find((candidate) => candidate <= bound);
         if (!deletion) return end('The key did not exist before that.');
-        changes.push({ revision: deletion, kv: null, note: noteAt(deletion) });
+        changes.push({ revision: deletion, kv: null });
         revision = String(deletion - 1);
       }
       if (revision === '0') return end('The store was empty before that.');
@@ -96,8 +120,8 @@ async function pastOf(key, signal) {
 /** A list of changes. `putBack` is told the value that somebody wants again. */
 export function historyView(key, signal, putBack) {
   const list = el('ol', { class: 'history' });
-  const foot = el('div', {}, el('p', { class: 'quiet' }, 'Loading …'));
-  let older;
+  const foot = el('div', {});
+  const older = pastOf(key, signal);
   // Read, but not shown: what it changed is known with the one before it.
   let held = null;
 
@@ -105,20 +129,21 @@ export function historyView(key, signal, putBack) {
     const entry = el('details', {}, el('summary', {},
       el('span', { class: 'figure' }, `revision ${revision}: `),
       !kv ? 'deleted' : `${kv.version === '1' ? 'created' : `version ${kv.version}`}, ` +
-        size(kv.value.length), note && el('span', { class: 'quiet' }, ` ${noteText(note)}`)));
+        size(kv.value.length), note && el('span', { class: 'quiet' }, ' — ', noteView(note))));
     const isPresent = list.childElementCount === 0;
     entry.addEventListener('toggle', () => {
       if (entry.childElementCount > 1) return;
       const nothing = new Uint8Array();
       entry.append(comparison(before?.value ?? nothing, kv?.value ?? nothing));
       if (kv && !isPresent && putBack) entry.append(button('Restore …', () => putBack(kv.value)));
+      entry.scrollIntoView({ block: 'nearest' });
     });
     list.append(el('li', {}, entry));
   }
 
   async function readOn() {
     try {
-      older ??= await pastOf(key, signal);
+      foot.replaceChildren(el('p', { class: 'quiet' }, 'Loading …'));
       const { changes, reason } = await older();
       for (const change of changes) {
         if (held) add(held, change.kv);

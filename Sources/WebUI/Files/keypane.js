@@ -5,9 +5,10 @@ import { ask, button, el, failure, say, show, size } from './dom.js';
 import { Editor, hasDraft } from './editor.js';
 import { call, converse } from './gateway.js';
 import { historyView } from './history.js';
+import { KeyStatus } from './keystatus.js';
 import { readKey } from './listing.js';
 import { hexadecimal } from './member.js';
-import { mayWrite } from './permissions.js';
+import { mayEdit, mayRead, notPermitted } from './permissions.js';
 import { keySpan } from './spans.js';
 import { inspect, valueView } from './value.js';
 
@@ -17,6 +18,7 @@ export class KeyPane {
   #kv = null;
   #news = null;
   #editor = null;
+  #status = null;
   /** Whether it only says that a key can be chosen. */
   #isEmpty = false;
   #reading = new AbortController();
@@ -50,6 +52,7 @@ export class KeyPane {
     this.#editor = null;
     // What was read of one key must never be taken for another's.
     this.#kv = null;
+    this.#status = null;
     this.#reading.abort();
     this.#reading = new AbortController();
     return this.#reading.signal;
@@ -58,9 +61,13 @@ export class KeyPane {
   async read() {
     const key = this.#key;
     const signal = this.#begin();
+    if (!mayRead(keySpan(key))) return show(this.node, this.#title(), notPermitted(keyText(key)));
     show(this.node, this.#title());
     try {
-      this.#kv = await readKey(key, '0', signal);
+      const kv = await readKey(key, '0', signal);
+      signal.throwIfAborted();
+      this.#kv = kv;
+      this.#status = new KeyStatus(key, kv, signal, () => this.#reloadIfChanged(signal));
       if (hasDraft(key)) this.edit();
       else this.#showValue();
       this.#watch(signal);
@@ -70,13 +77,32 @@ export class KeyPane {
     }
   }
 
+  /**
+   * After a revert or a promotion. An unchanged page stays, with the error of a failed action.
+   * @param {AbortSignal} signal
+   */
+  async #reloadIfChanged(signal) {
+    const shown = this.#kv;
+    const kv = await readKey(this.#key, '0', signal).catch(() => shown);
+    if (signal.aborted || this.#editor) return;
+    this.changed(null);
+    if (kv?.mod_revision !== shown?.mod_revision) this.read();
+  }
+
   /** Tells when the key isn't any more what is shown. Nothing moves under whoever reads or types. */
   async #watch(signal) {
     const request = { key: toBase64(this.#key) };
     if (this.#kv) request.start_revision = String(Number(this.#kv.mod_revision) + 1);
     try {
-      const change = await converse('watch', signal,
-        (send) => send({ create_request: request }), (answer) => answer.events?.at(-1));
+      let send;
+      const change = await converse('watch', signal, (sender) => {
+        send = sender;
+        send({ create_request: request });
+      }, ({ events, compact_revision: oldest }) => {
+        // The key's last change may precede the compaction.
+        if (oldest) send({ create_request: { ...request, start_revision: oldest } });
+        return events?.at(-1);
+      });
       const what = change.type === 'DELETE' ? 'deleted' : 'changed';
       show(this.#news, `This key was ${what} at revision ${change.kv.mod_revision}. `,
         !this.#editor && button('Reload', () => this.read()));
@@ -86,7 +112,7 @@ export class KeyPane {
   }
 
   #title() {
-    this.#news = el('p', { class: 'news', role: 'status' });
+    this.#news = el('div', { class: 'news', role: 'status' });
     return [
       el('header', {},
         button('‹ Back', () => this.closed(), { class: 'back' }),
@@ -97,27 +123,20 @@ export class KeyPane {
 
   #showValue() {
     const kv = this.#kv;
-    const isWritable = mayWrite(keySpan(this.#key));
-    const past = el('div', {});
-    const showPast = button('History', () => {
-      showPast.disabled = true;
-      const putBack = isWritable && ((value) => this.edit(value));
-      past.replaceChildren(historyView(this.#key, this.#reading.signal, putBack));
-    });
-    if (!kv) {
-      show(this.node, this.#title(), el('p', {}, 'This key does not exist.'),
-        el('div', { class: 'actions' }, isWritable && button('Create', () => this.edit()), showPast), past);
-      return;
-    }
-    const content = inspect(kv.value, keyText(kv.key));
+    const isWritable = mayEdit(this.#key);
+    const content = kv && inspect(kv.value, keyText(kv.key));
+    const actions = kv
+      ? [button('Edit', () => this.edit(), { class: 'main', title: 'e' }), button('Delete …', () => this.delete())]
+      : button('Create', () => this.edit());
     show(this.node, this.#title(),
-      el('dl', { class: 'facts' }, this.#facts(kv, content).map(([name, value]) =>
-        el('div', {}, el('dt', {}, name), el('dd', {}, value)))),
-      el('div', { class: 'actions' },
-        isWritable && button('Edit', () => this.edit(), { class: 'main', title: 'e' }), showPast,
-        isWritable ? button('Delete …', () => this.delete())
-          : el('span', { class: 'quiet' }, 'You have read permission only.')),
-      valueView(kv.value, content), past);
+      el('div', { class: 'current' },
+        kv ? el('dl', { class: 'facts' }, this.#facts(kv, content).map(([name, value]) =>
+          el('div', {}, el('dt', {}, name), el('dd', {}, value)))) : el('p', {}, 'This key does not exist.'),
+        this.#status.facts,
+        el('div', { class: 'actions' },
+          isWritable ? actions : el('span', { class: 'quiet' }, 'You have read permission only.')),
+        kv && valueView(kv.value, content), this.#status.activity),
+      historyView(this.#key, this.#reading.signal, isWritable && ((value) => this.edit(value))));
   }
 
   #facts(kv, { kind }) {
@@ -131,7 +150,7 @@ export class KeyPane {
 
   /** Opens the editor, with a value of the past if one is given. */
   edit(bytes = null) {
-    this.#openEditor({ key: this.#key, kv: this.#kv, bytes });
+    this.#openEditor({ key: this.#key, kv: this.#kv, bytes, cautions: this.#status.cautions });
     if (bytes) this.#editor.review();
   }
 
@@ -154,7 +173,7 @@ export class KeyPane {
       // The focus was in the editor, which is gone.
       this.node.querySelector('button.main')?.focus();
     };
-    this.#editor = new Editor({ ...options, finished });
+    this.#editor = new Editor({ ...options, finished, rebased: () => this.#news?.replaceChildren() });
     const title = this.#key ? this.#title() : el('header', {}, el('h2', {}, 'New key'));
     show(this.node, title, this.#editor.node);
     this.#editor.write();
@@ -179,7 +198,7 @@ export class KeyPane {
         this.read();
       }
     } catch (error) {
-      this.node.append(failure(error));
+      show(this.#news, failure(error));
     }
   }
 
@@ -188,7 +207,7 @@ export class KeyPane {
     if (this.#editor) return this.#editor.pressed(event);
     const isPlain = !event.ctrlKey && !event.metaKey && !event.altKey;
     if (event.key !== 'e' || !isPlain || !this.#kv || event.target.matches('input')) return false;
-    if (mayWrite(keySpan(this.#key))) this.edit();
+    if (mayEdit(this.#key)) this.edit();
     return true;
   }
 }

@@ -4,13 +4,13 @@ import { isEqual, keyText, prefixRange, startsWith, textOf, utf8 } from './bytes
 import { ask, button, el, failure, number, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { KeyPane } from './keypane.js';
-import { firstKeys, foldersOf, listFolder, parentOf, search } from './listing.js';
-import { commonPrefix, mayRead, mayWrite, mayWriteSome, notPermitted, readableParts } from './permissions.js';
+import { firstKeys, foldersOf, listFolder, parentOf } from './listing.js';
+import { ListValues } from './listvalues.js';
+import { commonPrefix, mayEditSome, mayRead, mayWrite, notPermitted, readableParts } from './permissions.js';
+import { Search } from './search.js';
 import { prefixSpan } from './spans.js';
 
 const entriesAtOnce = 100;
-/** Keys that a search looks at before it asks whether to go on. */
-const searchPause = 100_000;
 const typingPauseMilliseconds = 200;
 const nothing = new Uint8Array();
 
@@ -21,9 +21,15 @@ class KeysView {
     this.page = page;
     this.place = place;
     this.search = el('input', {
-      type: 'search', id: 'search', placeholder: 'Search', 'aria-label': 'Search for keys',
+      type: 'search', id: 'search', placeholder: 'Search keys and values', 'aria-label': 'Search',
       autocapitalize: 'off', autocomplete: 'off', spellcheck: 'false', input: () => this.typed(),
     });
+    this.keysOnly = el('input', {
+      type: 'checkbox', id: 'keys-only', change: () => this.go({ names: this.keysOnly.checked ? nothing : null }),
+    });
+    this.scope = el('label', { class: 'quiet' }, this.keysOnly, ' Search key names only');
+    this.newKey = button('New key', () => this.create());
+    this.missing = el('div', { class: 'quiet', 'aria-live': 'polite' });
     this.path = el('nav', { class: 'path', 'aria-label': 'Key prefix' });
     this.list = el('ul', { class: 'entries' });
     this.foot = el('div', { class: 'foot', 'aria-live': 'polite' });
@@ -33,9 +39,8 @@ class KeysView {
     });
     place.append(el('h1', { class: 'unseen' }, 'Keys'),
       el('section', { class: 'browser', 'aria-label': 'Keys' },
-        el('div', { class: 'tools' }, this.search,
-          mayWriteSome(prefixSpan(nothing)) && button('New key', () => this.create())),
-        this.path, this.list, this.foot),
+        el('div', { class: 'tools' }, this.search, this.newKey),
+        this.scope, this.path, this.list, this.missing, this.foot),
       this.pane.node);
     this.update(address);
   }
@@ -59,12 +64,15 @@ class KeysView {
     const folder = address.in ?? nothing;
     const text = this.text;
     if (this.search.value !== text) this.search.value = text;
-    if (!former || !isEqual(former.in ?? nothing, folder) ||
+    this.scope.hidden = !text;
+    this.keysOnly.checked = address.names != null;
+    this.newKey.hidden = !mayEditSome(prefixSpan(folder));
+    if (!former || !isEqual(former.in ?? nothing, folder) || (former.names != null) !== this.keysOnly.checked ||
       !isEqual(former.find ?? nothing, address.find ?? nothing)) {
       this.showPath(folder);
       this.read(former?.in);
     }
-    const isNew = address.new != null;
+    const isNew = address.new != null && !this.newKey.hidden;
     this.place.classList.toggle('has-key', isNew || Boolean(address.key));
     if (isNew) this.pane.create(folder);
     else this.pane.show(address.key ?? null);
@@ -105,11 +113,14 @@ class KeysView {
     this.goesOn = this.list.contains(document.activeElement);
     this.left = this.goesOn ? left ?? nothing : nothing;
     this.list.replaceChildren();
-    if (this.text) this.find(this.text, null, this.reading.signal);
-    else this.readFolder(null, this.reading.signal);
+    const { text, reading: { signal } } = this;
+    const values = new ListValues(signal);
+    show(this.missing, values.node);
+    if (!text) return this.readFolder(null, values, signal);
+    this.find(new Search(text.startsWith('/') ? nothing : this.address.in ?? nothing, text, this.keysOnly.checked, signal));
   }
 
-  async readFolder(from, signal) {
+  async readFolder(from, values, signal) {
     const folder = this.address.in ?? nothing;
     if (readableParts(prefixSpan(folder)).length === 0) {
       return show(this.foot, notPermitted(keyText(folder) || 'any key'));
@@ -117,41 +128,34 @@ class KeysView {
     this.foot.replaceChildren('Loading …');
     try {
       const next = await listFolder(folder, from, entriesAtOnce, signal, (entry) => {
-        if (!signal.aborted) this.add(entry, folder.length);
+        if (signal.aborted) return;
+        if (!entry.kv) values.skip();
+        this.add(entry, folder.length, entry.kv && values.add(entry.key));
       });
+      values.load();
       this.foot.replaceChildren(next
         ? button('More', () => {
           this.goesOn = true;
-          this.readFolder(next, signal);
+          this.readFolder(next, values, signal);
         })
         : this.list.childElementCount ? '' : 'There are no keys here.');
     } catch (error) {
-      this.failed(error, () => this.readFolder(from, signal));
+      this.failed(error, () => this.readFolder(from, values, signal));
     }
   }
 
-  async find(text, from, signal) {
-    const folder = text.startsWith('/') ? nothing : this.address.in ?? nothing;
-    let seen = 0;
-    let found = 0;
-    const stop = button('Stop', () => { found = Infinity; });
+  async find(search) {
+    const progress = el('span', {}, 'Searching … ');
+    show(this.foot, progress, button('Stop', () => search.pause()));
     try {
-      while (found < entriesAtOnce && seen < searchPause) {
-        const step = await search(folder, text, from, signal);
-        for (const kv of step.found) this.add({ key: kv.key, kv }, folder.length);
-        seen += step.seen;
-        found += step.found.length;
-        from = step.next;
-        if (!from) {
-          const count = this.list.childElementCount;
-          return this.foot.replaceChildren(`${plural(count, 'key')} found.`);
-        }
-        this.foot.replaceChildren(`Searching, ${plural(step.left, 'key')} left … `, stop);
-      }
-      this.foot.replaceChildren(`${plural(this.list.childElementCount, 'key')} found so far. `,
-        button('Continue', () => this.find(text, from, signal)));
+      await search.run((kv, value) => this.add({ key: kv.key, kv }, search.prefix.length, value),
+        () => show(progress, `Searching, ${plural(search.left, 'key')} left … `));
+      const found = `${plural(this.list.childElementCount, 'key')} found`;
+      show(this.foot, search.left === 0 ? `${found}.` : [
+        `${found} so far. Stopped after ${plural(search.seen, 'key')}, with ${number(search.left)} left. `,
+        button('Continue', () => this.find(search))]);
     } catch (error) {
-      this.failed(error, () => this.find(text, from, signal));
+      this.failed(error, () => this.find(search));
     }
   }
 
@@ -159,13 +163,14 @@ class KeysView {
     if (error.name !== 'AbortError') this.foot.replaceChildren(failure(error, retry));
   }
 
-  add({ key, kv, count }, start) {
+  add({ key, kv, count }, start, value) {
     const isFolder = count !== undefined;
     const values = isFolder ? { in: key } : { ...this.address, new: null, key };
     const link = el('a', {
       href: this.page.address('keys', values), class: isFolder ? 'folder' : 'key',
       tabindex: this.list.childElementCount ? -1 : 0,
     }, el('span', { class: 'name' }, keyText(key.subarray(start))),
+    value && el('span', { class: 'preview' }, value),
     isFolder && el('span', { class: 'figure', 'aria-label': plural(count, 'key') }, number(count)),
     !isFolder && kv.lease && el('span', { class: 'figure' }, 'lease'));
     link.bytes = isFolder ? null : key;
@@ -197,7 +202,9 @@ class KeysView {
 
   // MARK: Changes
 
-  create() { this.go({ key: null, new: nothing }); }
+  create() {
+    if (!this.newKey.hidden) this.go({ key: null, new: nothing });
+  }
 
   async deleteFolder(folder) {
     try {

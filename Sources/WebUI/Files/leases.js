@@ -8,6 +8,7 @@ import { hexadecimal } from './member.js';
 import { readPermitted } from './permissions.js';
 import { confirmAndRevoke } from './revoke.js';
 import { prefixSpan } from './spans.js';
+import { readLease } from './wills.js';
 
 const leasesAtOnce = 50;
 /** Keys that are named of each lease. */
@@ -65,9 +66,7 @@ class LeasesView {
       const { pending = [] } = await call('memory/wills', {}, signal).catch(() => ({}));
       const { ids, remark } = await listLeases(pending, signal);
       const leases = await Promise.all(ids.slice(0, this.#shown).map((ID) =>
-        call('lease/timetolive', { ID, keys: true }, signal).catch(ifDenied(async () =>
-          ({ ...await call('lease/timetolive', { ID }, signal), isHidden: true })))));
-      for (const lease of leases) lease.will = pending.find((will) => will.lease === lease.ID);
+        readLease(ID, pending.find((will) => will.lease === ID), signal)));
       // One that ended meanwhile has no time that it was granted.
       this.show(leases.filter((lease) => lease.grantedTTL));
       this.foot.replaceChildren(
@@ -91,7 +90,7 @@ class LeasesView {
     if (focused) this.rows.querySelector(`[data-lease="${focused}"]`)?.focus();
   }
 
-  #row({ ID, TTL, grantedTTL, keys = [], will, isHidden }) {
+  #row({ ID, TTL, grantedTTL, keys = [], will, isHidden, mayRevoke }) {
     const names = keys.slice(0, keysNamed).map(fromBase64);
     const left = el('td', { class: 'figure left' });
     left.endsAt = performance.now() + 1000 * Number(TTL ?? 0);
@@ -106,7 +105,7 @@ class LeasesView {
           href: this.page.address('keys', { in: parentOf(key), key }), class: 'bound',
         }, keyText(key))),
         keys.length > keysNamed && `and ${number(keys.length - keysNamed)} more`),
-      el('td', {}, !isHidden && button('Revoke …', () => this.end(ID), {
+      el('td', {}, mayRevoke && button('Revoke …', () => this.end(ID), {
         'aria-label': `Revoke lease ${hexadecimal(ID)}`, 'data-lease': ID,
       })));
   }

@@ -2,7 +2,7 @@
 // is ever read as a whole: of one inside another, a single key tells that it is there.
 
 import { call, codes } from './gateway.js';
-import { concat, fromBase64, keyText, prefixEnd, startsWith, toBase64 } from './bytes.js';
+import { concat, fromBase64, prefixEnd, startsWith, toBase64 } from './bytes.js';
 import { readPermitted } from './permissions.js';
 import { prefixSpan } from './spans.js';
 
@@ -10,8 +10,6 @@ const slash = 0x2f;
 const zero = Uint8Array.of(0);
 /** Keys in one answer while no folder is in the way. */
 const maxKeysAtOnce = 100;
-/** Keys that one step of a search looks at. */
-const searchStep = 5_000;
 
 /**
  * Where the part of a key ends that is the folder below `start`, or 0. A leading slash is no end.
@@ -93,23 +91,6 @@ export async function listFolder(prefix, from, limit, signal, found) {
 
 /** How many keys begin with a prefix, the first few of them, and the revision of that. */
 export const firstKeys = (prefix, limit) => keysFrom(prefix, prefix, limit, '0');
-
-/**
- * Looks on for keys below a prefix that hold a text, in any case of its letters. Gives what it has
- * found, how many keys it has looked at, how many are left, and where to go on; `next` is null at
- * the end.
- */
-export async function search(prefix, text, from, signal) {
-  const answer = await keysFrom(from ?? prefix, prefix, searchStep, '0', signal);
-  const wanted = text.toLowerCase();
-  const last = answer.keys.at(-1);
-  const left = answer.count - answer.keys.length;
-  return {
-    found: answer.keys.filter((kv) => keyText(kv.key).toLowerCase().includes(wanted)),
-    seen: answer.keys.length, left,
-    next: left > 0 ? concat(last.key, zero) : null,
-  };
-}
 
 /** A key with its value, as it is or was; null if there is none. */
 export async function readKey(key, revision = '0', signal = null) {

@@ -1,17 +1,15 @@
 // What changes below a prefix, as it happens.
 
 import { fromBase64, keyFrom, keyText } from './bytes.js';
-import { button, el, plural, show, size } from './dom.js';
+import { button, el, plural, show } from './dom.js';
 import { CallError, codes, converse } from './gateway.js';
 import { parentOf } from './listing.js';
 import { mayRead, notPermitted, readableParts } from './permissions.js';
+import { preview } from './preview.js';
 import { prefixSpan, toRange } from './spans.js';
-import { inspect } from './value.js';
 
 /** Older ones go. */
 const maxRows = 500;
-const previewCharacters = 160;
-const previewLines = 3;
 const retryMilliseconds = 1_000;
 
 export const open = (place, address, page) => new LiveView(place, address, page);
@@ -126,11 +124,4 @@ class LiveView {
     }
     this.#showPause();
   }
-}
-
-function preview(value) {
-  const { text } = inspect(value);
-  if (text === null) return `${size(value.length)}, binary`;
-  const start = text.split('\n', previewLines).join('\n').slice(0, previewCharacters);
-  return start.length < text.trimEnd().length ? start + ' …' : start;
 }

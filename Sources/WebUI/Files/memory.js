@@ -32,18 +32,23 @@ export async function keptChanges(range, signal = null) {
   const changes = [];
   let request = range;
   for (;;) {
-    const answer = await call('memory/history', request, signal);
-    changes.push(...(answer.changes ?? []).map(changeOf));
-    const last = answer.changes?.at(-1)?.kv;
-    if (!answer.more) return { changes, beginning: revisionOf(answer.beginning) };
-    request = { ...request, key: last.key, before_revision: last.mod_revision };
+    const page = await keptPage(request, signal);
+    changes.push(...page.changes);
+    if (!page.more) return { changes, beginning: page.beginning };
+    const last = page.changes.at(-1);
+    request = { ...request, key: toBase64(last.key), before_revision: String(last.revision) };
   }
 }
 
-/** When, who and why. */
-export function noteText({ time, user, address, reason }) {
-  const when = time ? new Date(Number(time)).toLocaleString() : '';
-  return [when, user || address].filter(Boolean).join(', ') + (reason ? `: ${reason}` : '');
+/**
+ * One response of those.
+ * @param {object} request A `HistoryRequest`.
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<{changes: object[], more: boolean, beginning: number}>}
+ */
+export async function keptPage(request, signal = null) {
+  const { changes = [], more = false, beginning } = await call('memory/history', request, signal);
+  return { changes: changes.map(changeOf), more, beginning: revisionOf(beginning) };
 }
 
 /**

@@ -5,8 +5,8 @@ import { startsWith } from './bytes.js';
 import { el } from './dom.js';
 import { call } from './gateway.js';
 import { userName } from './login.js';
-import { reservedPrefix } from './reserved.js';
-import { covers, fromRange, prefixSpan, toRange, union, within } from './spans.js';
+import { classify, reservedPrefix } from './reserved.js';
+import { covers, fromRange, keySpan, prefixSpan, toRange, union, within } from './spans.js';
 
 const nothing = new Uint8Array();
 const everything = [prefixSpan(nothing)];
@@ -41,8 +41,31 @@ export async function loadPermissions() {
 export const mayAdminister = () => isUnrestricted;
 export const mayRead = (span) => covers(readable, span);
 export const mayWrite = (span) => covers(writable, span);
-export const mayWriteSome = (span) => within(writable, span).length > 0;
 export const readableParts = (span) => within(readable, span);
+
+/**
+ * The keys of a rollout also need write permission for the keys that they affect.
+ * @param {Uint8Array} key
+ * @returns {boolean}
+ */
+export function mayWriteKey(key) {
+  const { kind, target } = classify(key);
+  if (kind === 'staged' && !mayWrite(keySpan(target))) return false;
+  return mayWrite(keySpan(key)) && (kind !== 'rollout' || mayWrite(prefixSpan(target)));
+}
+
+/**
+ * An edit compares the key's revision, so it needs read permission too.
+ * @param {Uint8Array} key
+ * @returns {boolean}
+ */
+export const mayEdit = (key) => mayRead(keySpan(key)) && mayWriteKey(key);
+
+/**
+ * @param {{start: Uint8Array, end: Uint8Array | null}} span
+ * @returns {boolean}
+ */
+export const mayEditSome = (span) => readableParts(span).some((part) => within(writable, part).length > 0);
 
 /** The longest prefix, cut from a granted key, that contains all readable keys but reserved ones. */
 export function commonPrefix() {
@@ -55,13 +78,13 @@ export function commonPrefix() {
 }
 
 /** A range request over the readable parts of a span, at one revision: `{kvs, count, revision}`. */
-export async function readPermitted(span, { limit, revision = '0', ...options }, signal) {
+export async function readPermitted(span, { limit, revision = '0', maxBytes, ...options }, signal) {
   const result = { kvs: [], count: 0, revision };
   for (const part of readableParts(span)) {
     const room = limit - result.kvs.length;
     const answer = await call('kv/range', {
       ...options, ...toRange(part), revision: result.revision, limit: String(room), count_only: room === 0,
-    }, signal);
+    }, signal, null, maxBytes);
     result.kvs.push(...answer.kvs ?? []);
     result.count += Number(answer.count ?? 0);
     if (result.revision === '0') result.revision = answer.header.revision;

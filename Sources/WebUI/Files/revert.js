@@ -7,7 +7,7 @@ import { effectsLabel, effectsOf, effectsView } from './effects.js';
 import { call } from './gateway.js';
 import { parentOf } from './listing.js';
 import { carryOut, pairOf, wayBack } from './memory.js';
-import { mayRead, mayWrite } from './permissions.js';
+import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
 import { prefixSpan } from './spans.js';
 
@@ -57,7 +57,8 @@ const isRevertible = ({ key }) => !keyText(key).startsWith('martlet/rollouts/');
 async function scopesOf(change, signal) {
   const { key, revision } = change;
   const scopes = [{ label: `Only ${nameOf(key)}`, plan: () => planFor([change], signal) }];
-  if ((await wholeRevision(revision, true, keysPerRead, signal)).filter(isRevertible).length > 1) {
+  const changed = (await wholeRevision(revision, true, maxKeys, signal)).filter(isRevertible);
+  if (changed.length > 1 && changed.every((other) => mayEdit(other.key))) {
     scopes.push({ label: `All keys changed in revision ${revision}`, plan: async () => {
       const changes = await wholeRevision(revision, false, maxKeys + 1, signal);
       if (changes.length > maxKeys) throw new Error(`It has over ${plural(maxKeys, 'key')}. Use kvctl rollback.`);

@@ -5,11 +5,12 @@ import {
   concat, fromBase64, isEqual, keyText, prefixRange, startsWith, textOf, toBase64, utf8,
 } from './bytes.js';
 import { call, codes } from './gateway.js';
-import { parentOf } from './listing.js';
+import { parentOf, readKey } from './listing.js';
 import { carryOut, pairs, partsOf, stateAt } from './memory.js';
-import { mayRead } from './permissions.js';
+import { mayEdit, mayRead, mayWrite, mayWriteKey } from './permissions.js';
 import { instancesPrefix, reserved, rolloutsPrefix } from './reserved.js';
 import { prefixSpan } from './spans.js';
+import { willsOf } from './wills.js';
 
 const { rollout: records, staged: newValues } = reserved;
 const refusals = concat(rolloutsPrefix, utf8('refusals/'));
@@ -43,7 +44,44 @@ const below = (found, prefix) => found.filter(({ key }) => startsWith(key, prefi
  * was changed may try it again.
  */
 export async function readRollouts(signal = null) {
-  const { found, revision: readAt } = await readBelow(rolloutsPrefix, signal);
+  const { found, revision } = await readBelow(rolloutsPrefix, signal);
+  return rolloutsIn(found, revision);
+}
+
+/**
+ * The rollout whose prefix contains a key. Its `values` hold only that key's staged value.
+ * @param {Uint8Array} key
+ * @param {AbortSignal} signal
+ * @returns {Promise<object | null>}
+ */
+export async function readRolloutOf(key, signal) {
+  if (!mayRead(prefixSpan(rolloutsPrefix))) return null;
+  const { found, revision } = await pairs(records, 0, signal);
+  const record = found.findLast((pair) => startsWith(concat(records, key), pair.key));
+  if (!record) return null;
+  const prefix = record.key.subarray(records.length);
+  const [staged, refused, { count = 0 }] = await Promise.all([
+    readKey(concat(newValues, key), String(revision), signal),
+    pairs(concat(refusals, prefix, slash), revision, signal),
+    call('kv/range', { ...prefixRange(concat(newValues, prefix)), count_only: true, revision: String(revision) }, signal),
+  ]);
+  const [rollout] = rolloutsIn([record, ...refused.found, ...(staged ? [staged] : [])], revision);
+  return rollout ? { ...rollout, stagedCount: Number(count) } : null;
+}
+
+/**
+ * @param {{prefix: Uint8Array}} rollout
+ * @returns {Promise<object>} The rollout with all of its staged values.
+ */
+export async function withAllValues(rollout) {
+  return { ...rollout, values: below((await pairs(concat(newValues, rollout.prefix), 0)).found, newValues) };
+}
+
+/**
+ * @param {object[]} found Pairs under the prefix of all rollouts.
+ * @param {number} readAt Their revision.
+ */
+function rolloutsIn(found, readAt) {
   const values = below(found, newValues);
   const refused = below(found, refusals).map(({ key, value }) => ({
     instance: keyText(key.subarray(key.lastIndexOf(slash[0]) + 1)), ...readRecord(value),
@@ -51,13 +89,28 @@ export async function readRollouts(signal = null) {
   return below(found, records).map(({ key: prefix, value, mod_revision: revision }) => {
     const record = readRecord(value);
     const current = refused.filter(({ rollout }) => String(rollout) === revision);
+    const own = values.filter(({ key }) => startsWith(key, prefix));
     return {
-      prefix, record, revision, readAt, refusals: current,
-      values: values.filter(({ key }) => startsWith(key, prefix)),
+      prefix, record, revision, readAt, refusals: current, values: own, stagedCount: own.length,
       isStopped: current.length > 0 && !record.goesOn,
     };
   }).filter(({ record }) => record.to);
 }
+
+/** @param {{prefix: Uint8Array}} rollout */
+export const mayWiden = ({ prefix }) => mayEdit(concat(records, prefix));
+
+/**
+ * Whether the user may promote and abort. Without read permission for the whole prefix, both would
+ * delete staged values that the user has not seen.
+ * @param {{prefix: Uint8Array}} rollout
+ */
+export const mayEnd = ({ prefix }) => mayWiden({ prefix }) && mayRead(prefixSpan(prefix)) &&
+  mayWrite(prefixSpan(concat(newValues, prefix))) && mayWrite(prefixSpan(concat(refusals, prefix, slash)));
+
+/** @param {Uint8Array} key */
+export const mayStartRollout = (key) => mayRead(prefixSpan(rolloutsPrefix)) &&
+  mayWiden({ prefix: parentOf(key) }) && mayWriteKey(concat(newValues, key));
 
 /** What instances say that they run: `{name, revision, refusal, inRollout}`. */
 export async function readReports(signal = null) {
@@ -118,7 +171,7 @@ export async function startRollout(txn, to, reason) {
     ...txn, compare: [...txn.compare, unchanged({ prefix, revision: '0' })],
     success: [
       { request_put: { key: toBase64(concat(newValues, name)), value } },
-      putRecord(prefix, { to: target, salt: salt.join('') }),
+      putRecord(prefix, { to: target, salt: salt.join(''), ...(reason && { reason }) }),
     ],
   }, null, reason);
   const found = answer.responses[0].response_range?.kvs?.[0];
@@ -173,8 +226,8 @@ async function formerKeys(prefix, values, stable) {
 /** What the new values change for who doesn't have them yet: `{key, now, then}`. */
 export async function stepsToAll({ prefix, values }) {
   const names = new Set(values.map(({ key }) => toBase64(key)));
-  const { pending = [] } = await call('memory/wills', {});
-  const waiting = pending.flatMap(({ keys = [] }) => keys).find((key) => names.has(key));
+  const pending = await willsOf(values.map(({ key }) => key));
+  const waiting = pending.flatMap(({ reverted }) => reverted).find((key) => names.has(key));
   if (waiting) {
     throw new Error(`A change of ${keyText(fromBase64(waiting))} awaits confirmation. ` +
       'Confirm or revert it first.');

@@ -6,7 +6,7 @@ import { ask, button, el, failure, number, plural, say, show } from './dom.js';
 import { call } from './gateway.js';
 import { parentOf, readKey } from './listing.js';
 import { pairOf, pairs } from './memory.js';
-import { mayWrite, mayWriteSome, notPermitted, readableParts, readPermitted } from './permissions.js';
+import { mayEditSome, mayRead, mayWrite, notPermitted, readableParts, readPermitted } from './permissions.js';
 import { maxRules, parseRule, reserved, reservedPrefix } from './reserved.js';
 import { keySpan, prefixSpan } from './spans.js';
 
@@ -18,6 +18,12 @@ const help = 'json, yaml, properties, env, integer 1..10, number 0..1.5, boolean
   'one-of red,green, pattern ^v[0-9]+$, or schema or yaml-schema followed by a JSON Schema';
 
 export const open = (place, address, page) => new RulesView(place, page);
+
+/** Checking reads the values, and the server checks only values that the user may write. */
+function mayCheck(prefix, isExact) {
+  const span = isExact ? keySpan(prefix) : prefixSpan(prefix);
+  return mayRead(span) && mayWrite(span);
+}
 
 /** Those of the pairs that no rule would let in: `{key, reason}`. */
 async function breakers(found, signal) {
@@ -46,7 +52,7 @@ class RulesView {
     this.foot = el('div', { class: 'foot', 'aria-live': 'polite' });
     place.append(el('h1', {}, 'Validation rules'),
       el('div', { class: 'tools' },
-        mayWriteSome(prefixSpan(rules)) && button('New rule …', () => this.edit(null), { class: 'main' })),
+        mayEditSome(prefixSpan(rules)) && button('New rule …', () => this.edit(null), { class: 'main' })),
       el('div', { class: 'scroll' }, el('table', {}, el('thead', {}, el('tr', {},
         ['Applies to', 'Rule', ''].map((head) => el('th', { scope: 'col' }, head)))),
       this.rows)), this.foot);
@@ -78,7 +84,8 @@ class RulesView {
         rule.prefix.length > 0 && el('span', { class: 'quiet' }, rule.isExact ? ' (key)' : ' (prefix)')),
       el('td', {}, el('div', { class: 'rule' }, rule.text)),
       el('td', {}, el('div', { class: 'actions' },
-        button('Check', () => this.check(rule.prefix, rule.isExact), { 'aria-label': `Check ${name}` }),
+        mayCheck(rule.prefix, rule.isExact) &&
+          button('Check', () => this.check(rule.prefix, rule.isExact), { 'aria-label': `Check ${name}` }),
         mayWrite(keySpan(rule.key)) && [button('Edit …', () => this.edit(rule), { 'aria-label': `Edit the rule for ${name}` }),
           button('Delete …', () => this.delete(rule), { 'aria-label': `Delete the rule for ${name}` })])));
   }
@@ -119,7 +126,7 @@ class RulesView {
         }
         say('The rule is saved.');
         await this.read();
-        return this.check(start, exact.checked);
+        return mayCheck(start, exact.checked) ? this.check(start, exact.checked) : show(this.foot);
       } catch (error) {
         show(problem, failure(error));
       }

@@ -2,19 +2,20 @@
 
 import { el } from './dom.js';
 import { call } from './gateway.js';
-import { startRollout } from './rollouts.js';
+import { mayStartRollout, startRollout } from './rollouts.js';
 
 const ways = [
   ['stay', 'Immediately', ''],
-  ['600', 'Confirmed commit: revert unless confirmed within 10 minutes', ' Confirm it under Changes.'],
-  ['3600', 'Confirmed commit: revert unless confirmed within 1 hour', ' Confirm it under Changes.'],
-  ['some', 'Canary rollout', ' The rollout has started; manage it under Changes.'],
+  ['600', 'Confirmed commit: revert unless confirmed within 10 minutes', ' It awaits your confirmation.'],
+  ['3600', 'Confirmed commit: revert unless confirmed within 1 hour', ' It awaits your confirmation.'],
+  ['some', 'Canary rollout', ' The rollout has started.'],
 ];
 
 export class Saving {
-  #reason = el('input', { id: 'reason', autocomplete: 'off' });
+  #reason = el('input', { id: 'reason', autocomplete: 'off', dir: 'auto' });
   #way = el('select', { id: 'way', change: () => this.#showTarget() },
     ways.map(([value, name]) => el('option', { value }, name)));
+  #canary = this.#way.querySelector('[value=some]');
   #target = el('input', { id: 'to', value: '10%', autocomplete: 'off', spellcheck: 'false' });
   #who = el('p', { hidden: true }, el('label', { for: 'to' },
     'Subscribers: a percentage such as 10%, or labels such as region=eu '), this.#target);
@@ -22,6 +23,16 @@ export class Saving {
   /** What is asked before a change is saved. */
   fields = [el('label', { for: 'reason' }, 'Reason'), this.#reason,
     el('label', { for: 'way' }, 'Apply'), this.#way, this.#who];
+
+  /**
+   * Offers a rollout only if the user may start one for the key.
+   * @param {Uint8Array} key
+   */
+  offerFor(key) {
+    if (!mayStartRollout(key)) this.#canary.remove();
+    else if (!this.#canary.parentNode) this.#way.append(this.#canary);
+    this.#showTarget();
+  }
 
   #showTarget() { this.#who.hidden = this.#way.value !== 'some'; }
 

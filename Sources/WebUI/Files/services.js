@@ -1,12 +1,13 @@
 // The Services view: all services with their health, or the instances of one, updated live.
 // Its address is `#/services?in=PREFIX&name=SERVICE`; both values are optional.
 
+import { prose } from './bidi.js';
 import { concat, isEqual, keyFrom, keyText, utf8 } from './bytes.js';
 import { button, el, failure, number, plural, show } from './dom.js';
 import { follow } from './follow.js';
-import { groupServices, readEntry, states } from './instances.js';
+import { groupServices, overrideKey, readEntry, states } from './instances.js';
 import { drain, resume, setWeight } from './overrides.js';
-import { mayRead, notPermitted } from './permissions.js';
+import { mayRead, mayWriteKey, notPermitted } from './permissions.js';
 import { prefixSpan } from './spans.js';
 
 const defaultPrefix = utf8('/services/');
@@ -205,7 +206,7 @@ class ServicesView {
     const { id, registered, override, status } = instance;
     const isDrained = 'drainReason' in override;
     const action = (label, kind, run) =>
-      button(`${label} …`, () => run(this.prefix, this.service, instance), {
+      mayWriteKey(concat(this.prefix, utf8(overrideKey(kind, this.name, id)))) && button(`${label} …`, () => run(this.prefix, this.service, instance), {
         'aria-label': `${label} ${id}`, 'data-action': `${kind} ${id}`,
       });
     const failing = (registered?.checks ?? []).filter((check) => check.status !== 'passing');
@@ -218,7 +219,7 @@ class ServicesView {
         registered && 'weight' in override &&
           el('span', { class: 'quiet' }, ` (registered ${registered.weight})`)),
       el('td', { class: 'details' },
-        override.drainReason && el('p', {}, `Drained: ${override.drainReason}`),
+        override.drainReason && el('p', {}, 'Drained: ', prose(override.drainReason)),
         failing.map((check) => el('div', {},
           el('p', { class: check.status }, `${check.name}: ${check.status}`),
           check.output && el('pre', { class: 'value' }, check.output))),

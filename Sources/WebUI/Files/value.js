@@ -3,17 +3,26 @@
 
 import { textOf, utf8 } from './bytes.js';
 import { diffView } from './diff.js';
-import { button, el, size } from './dom.js';
+import { button, el, show, size } from './dom.js';
 
 const unprintable = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/;
 /** Bytes of a binary value that are shown at first. */
 const firstBinaryBytes = 16_384;
 const bytesPerLine = 16;
 
+/**
+ * @param {Uint8Array} bytes
+ * @returns {string | null} Null for a binary value.
+ */
+export function printableText(bytes) {
+  const text = textOf(bytes);
+  return text === null || unprintable.test(text) ? null : text;
+}
+
 /** `{kind, text}`; a binary value has no text. */
 export function inspect(bytes, name = '') {
-  const text = textOf(bytes);
-  if (text === null || unprintable.test(text)) return { kind: 'binary', text: null };
+  const text = printableText(bytes);
+  if (text === null) return { kind: 'binary', text: null };
   if (/^\s*[[{]/.test(text) && jsonFault(text) === null) return { kind: 'JSON', text };
   if (/\.ya?ml$/.test(name) || looksLikeYAML(text)) return { kind: 'YAML', text };
   return { kind: 'text', text };
@@ -76,12 +85,11 @@ const digits = (bytes) =>
 export function valueView(bytes, { kind, text }) {
   if (bytes.length === 0) return el('p', { class: 'quiet' }, 'The value is empty.');
   const place = el('pre', { class: 'value', tabindex: 0, 'aria-label': `Value, ${kind}` });
-  if (kind !== 'binary') {
-    place.textContent = kind === 'JSON' ? indented(text) : text;
-    return place;
-  }
-  place.textContent = dump(bytes.subarray(0, firstBinaryBytes));
-  if (bytes.length <= firstBinaryBytes) return place;
+  const shown = kind === 'binary' ? dump(bytes.subarray(0, firstBinaryBytes)) : kind === 'JSON' ? indented(text) : text;
+  show(place, shown);
+  // The style sheet lets a long value shrink, but not below its first lines.
+  place.style.setProperty('--lines', shown.trimEnd().split('\n').length);
+  if (kind !== 'binary' || bytes.length <= firstBinaryBytes) return place;
   const rest = button(`Show all ${size(bytes.length)}`, () => {
     place.textContent = dump(bytes);
     rest.remove();

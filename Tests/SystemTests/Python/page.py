@@ -3,42 +3,15 @@
 Usage: page.py PORT [BEHAVIOUR...]. Exits with 0 and prints "ok" when everything held.
 """
 
-import base64
 import gzip
 import json
 import sys
 import urllib.error
-import urllib.request
 
 from selenium.webdriver.common.keys import Keys
 
 import browser
-
-port = int(sys.argv[1])
-
-
-def request(path, body=None, headers={}):
-    return urllib.request.urlopen(urllib.request.Request(
-        f"http://127.0.0.1:{port}{path}", body and json.dumps(body).encode(), headers))
-
-
-def call(method, body, reason=None):
-    headers = {} if reason is None else {"grpc-metadata-martlet-reason": reason}
-    with request(f"/v3/{method}", body, headers) as answer:
-        return json.load(answer)
-
-
-def b64(text):
-    return base64.b64encode(text if isinstance(text, bytes) else text.encode()).decode()
-
-
-def put(key, value, **options):
-    return call("kv/put", {"key": b64(key), "value": b64(value), **options})
-
-
-def get(key):
-    found = call("kv/range", {"key": b64(key)}).get("kvs", [])
-    return base64.b64decode(found[0].get("value", "")) if found else None
+from page_harness import b64, call, get, put, request, run, writes
 
 
 def serves_its_files_itself(page):
@@ -69,8 +42,8 @@ def shows_keys_and_values(page):
     put("/read/web/image", b"\x89PNG\x00\xff")
     page.open()
     page.click("/read/")
-    page.shows(".entries", "greeting")
-    assert page.texts(".entries a") == ["greeting", "web/\n3"], page.texts(".entries a")
+    page.shows(".entries", "hello")
+    assert page.texts(".entries a") == ["greeting\nhello", "web/\n3"], page.texts(".entries a")
     page.click("greeting")
     page.shows(".value", "hello")
     page.click("web/")
@@ -91,7 +64,6 @@ def shows_markup_as_text(page):
     page.open("#/keys?in=/markup/")
     page.click("<b>bold")
     page.shows(".value", attack)
-    page.click("History")
     page.click("Edit")
     page.write(attack + "!")
     page.save()
@@ -174,11 +146,18 @@ def overwrites_nobodys_change(page):
     page.save()
     page.shows(".editor", "modified concurrently")
     assert get("/race/key") == b"theirs"
-    assert page.texts(".diff del") == ["−theirs"] and page.texts(".diff ins") == ["+mine"]
+    assert page.texts(".choice .value") == ["theirs", "mine"]
+
+    def keep_mine():
+        page.all(".choice input")[1].click()
+        page.click("Review the result")
+    keep_mine()
+    assert page.texts(".editor > .diff del, .editor > .diff ins") == ["−theirs", "+mine"]
     # Deleted while that was being read.
     call("kv/deleterange", {"key": b64("/race/key")})
     page.save()
     page.shows(".editor", "deleted concurrently")
+    keep_mine()
     assert get("/race/key") is None
     page.save()
     page.shows(".value", "mine")
@@ -192,7 +171,6 @@ def tells_a_keys_past(page):
     call("kv/deleterange", {"key": b64(key)})
     put(key, "third")
     page.open(f"#/keys?key={key}")
-    page.click("History")
     page.shows(".past", "The key did not exist before that.")
     entries = [text.split(" ", 2)[2] for text in page.texts(".history summary")]
     assert entries == ["created, 5 B", "deleted", "version 2, 6 B", "created, 5 B"], entries
@@ -207,7 +185,6 @@ def tells_a_keys_past(page):
     revision = put(key, "fourth")["header"]["revision"]
     call("kv/compaction", {"revision": revision})
     page.open(f"#/keys?key={key}")
-    page.click("History")
     page.shows(".past", "only manual changes are retained.")
     # The one that was put back here, and what it replaced.
     entries = page.texts(".history summary")
@@ -228,7 +205,7 @@ def takes_changes_back(page):
         page.click("Save")
 
     change("bad", "looks fine", 1)
-    page.shows("#notice", "Confirm it under Changes.")
+    page.shows("#notice", "It awaits your confirmation.")
     assert get("/undo/a") == b"bad"
     page.open("#/changes?in=/undo/")
     page.shows("#view", "looks fine")
@@ -257,13 +234,6 @@ def takes_changes_back(page):
 
 def change_rows(page: browser.Page) -> list[list[str]]:
     return [row.split("\t") for row in page.texts(".change-log tbody tr:not(.expansion)")]
-
-
-def writes(**values: str | None) -> dict:
-    """A transaction that puts keys, or deletes those whose value is None."""
-    return {"success": [
-        {"request_delete_range": {"key": b64(key)}} if value is None
-        else {"request_put": {"key": b64(key), "value": b64(value)}} for key, value in values.items()]}
 
 
 def reverts_the_narrowest_scope(page: browser.Page) -> None:
@@ -690,11 +660,11 @@ def finds_its_way_among_100_000_keys(page):
     page.until("a hundred keys", lambda: len(page.texts(".entries a")) == 100)
     page.click("More")
     page.until("a hundred more", lambda: len(page.texts(".entries a")) == 200)
-    assert page.texts(".entries a")[-1] == "070199"
+    assert page.texts(".entries .name")[-1] == "070199"
     page.press("/", "79998")
-    page.until("one is found", lambda: page.texts(".entries a") == ["079998"])
+    page.until("one is found", lambda: page.texts(".entries .name") == ["079998"])
     page.open("#/keys?in=/many/&find=099999")
-    page.until("one is found at the end", lambda: page.texts(".entries a") == ["9/099999"])
+    page.until("one is found at the end", lambda: page.texts(".entries .name") == ["9/099999"])
 
 
 def pages_through_100_000_changes(page: browser.Page) -> None:
@@ -788,16 +758,4 @@ behaviours = [
     works_by_keyboard_alone, says_when_the_member_is_unreachable, finds_its_way_among_100_000_keys,
     pages_through_100_000_changes,
 ]
-driver = browser.start()
-try:
-    for behaviour in [globals()[name] for name in sys.argv[2:]] or behaviours:
-        print(behaviour.__name__, file=sys.stderr)
-        page = browser.Page(driver, port)
-        behaviour(page)
-        # What the browser says of calls that failed, and of other members, is no fault of the page.
-        faults = [text for text in page.complaints()
-                  if "Failed to load resource" not in text and "CORS policy" not in text]
-        assert not faults, faults
-finally:
-    driver.quit()
-print("ok")
+run(behaviours, globals())

@@ -41,6 +41,14 @@ struct WebUITests {
             ], cluster)
     }
 
+    @Test(
+        "a key's page manages the key, merges concurrent edits and offers only permitted actions",
+        .needs(.browser, .pythonClients))
+    func keyPage() async throws {
+        let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
+        try Self.expectOK([], cluster, script: "key_page.py")
+    }
+
     @Test("operators see services, drain them and set weights", .needs(.browser, .pythonClients))
     func services() async throws {
         let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
@@ -66,10 +74,12 @@ struct WebUITests {
         return cluster
     }
 
-    private static func expectOK(_ behaviours: [String], _ cluster: ProcessCluster) throws {
+    private static func expectOK(
+        _ behaviours: [String], _ cluster: ProcessCluster, script: String = "page.py"
+    ) throws {
         let result = try run(
             PythonScript.interpreter,
-            [PythonScript.path("page.py"), "\(cluster.clientPorts[0])"] + behaviours,
+            [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
             limitSeconds: 600)
         #expect(result.output == "ok\n", "\(result.errors)")
     }

@@ -1,0 +1,111 @@
+// What a key's page shows besides the value: its last author, its rule, a pending confirmation and
+// a rollout. The last two are refreshed while the page is open.
+
+import { el, failure, show } from './dom.js';
+import { describeRule } from './keyrule.js';
+import { noteView, readNotes } from './notes.js';
+import { PendingList } from './pendinglist.js';
+import { mayWriteKey } from './permissions.js';
+import { RolloutControl, rolloutName } from './rolloutcontrol.js';
+import { readRolloutOf } from './rollouts.js';
+import { comparison } from './value.js';
+import { checkValue } from './valuecheck.js';
+import { willsOf } from './wills.js';
+
+const refreshMilliseconds = 5000;
+
+export class KeyStatus {
+  /**
+   * @param {Uint8Array} key
+   * @param {{value: Uint8Array, mod_revision: string} | null} kv The value on display.
+   * @param {AbortSignal} signal Ends the refreshing.
+   * @param {() => void} acted Called after an action that may have written the key.
+   */
+  constructor(key, kv, signal, acted) {
+    this.key = key;
+    this.kv = kv;
+    this.signal = signal;
+    const changed = () => {
+      this.refresh();
+      acted();
+    };
+    this.pending = new PendingList(el('h3', {}, 'Awaits confirmation'), changed);
+    this.control = new RolloutControl(changed);
+    this.rollout = el('section', { class: 'rollout', 'aria-label': 'Rollout' });
+    this.trouble = el('div');
+    const [author, rule, fault] = ['last-change', 'quiet applied-rule', 'fault'].map((name) => el('div', { class: name }));
+    this.facts = [author, rule, fault];
+    this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout];
+    /** What the user should know before saving an edit. */
+    this.cautions = el('div', { class: 'warning cautions' });
+    this.round = 0;
+    this.drawn = '';
+    this.fill(author, () => this.lastChange());
+    this.fill(rule, () => describeRule(key));
+    if (kv && mayWriteKey(key)) this.fill(fault, () => this.storedFault());
+    this.refresh();
+  }
+
+  /**
+   * @param {HTMLElement} place
+   * @param {() => Promise<unknown>} read
+   */
+  async fill(place, read) {
+    try {
+      show(place, await read());
+    } catch (error) {
+      if (!this.signal.aborted) show(place, failure(error, () => this.fill(place, read)));
+    }
+  }
+
+  async lastChange() {
+    const upTo = this.kv ? Number(this.kv.mod_revision) : undefined;
+    const [last] = await readNotes(this.key, { upTo, limit: 1 }, this.signal);
+    const label = (text) => el('span', { class: 'quiet' }, text);
+    if (!this.kv) return last && !last.kv && [label('Deleted by '), noteView(last.note)];
+    if (last?.revision === upTo) return [label('Last changed by '), noteView(last.note)];
+    return [label('No author is recorded for this revision. '),
+      last && [label(`Revision ${last.revision} was by `), noteView(last.note)]];
+  }
+
+  async storedFault() {
+    const fault = await checkValue(this.key, this.kv.value);
+    return fault && el('span', { class: 'warning' }, !fault.isWarning && 'This value violates its rule: ', fault.message);
+  }
+
+  async refresh() {
+    clearTimeout(this.timer);
+    if (this.signal.aborted) return;
+    this.round += 1;
+    const { round } = this;
+    try {
+      const [wills, rollout] =
+        await Promise.all([willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal)]);
+      if (round !== this.round) return;
+      this.showRollout(rollout);
+      show(this.cautions,
+        wills.length > 0 && el('p', {}, 'A change of this key awaits confirmation. If you save now, it is not reverted.'),
+        rollout?.values.length > 0 && el('p', {}, `A rollout stages another value for ${rollout.record.to}. ` +
+          'Saving does not change the staged value, and prevents its promotion.'));
+      await this.pending.show(wills, this.signal);
+      show(this.trouble);
+    } catch (error) {
+      if (this.signal.aborted) return;
+      show(this.trouble, el('p', { class: 'failure' }, `Confirmations and rollouts could not be read. ${error.message}`));
+    }
+    if (round === this.round) this.timer = setTimeout(() => this.refresh(), refreshMilliseconds);
+  }
+
+  /** @param {(import('./rolloutcontrol.js').Rollout & {revision: string, values: object[]}) | null} rollout */
+  showRollout(rollout) {
+    const staged = rollout?.values[0];
+    const content = JSON.stringify([rollout?.revision, rollout?.refusals, rollout?.stagedCount, staged?.mod_revision]);
+    if (content === this.drawn) return;
+    this.drawn = content;
+    show(this.rollout, rollout && (staged
+      ? [el('h3', {}, `Rollout of ${rolloutName(rollout)}`),
+        this.control.view(rollout, [el('p', { class: 'quiet' }, 'The staged value, compared with the stable value:'),
+          comparison(this.kv?.value ?? new Uint8Array(), staged.value)])]
+      : el('p', { class: 'quiet' }, `The rollout of ${rolloutName(rollout)} stages no value for this key.`)));
+  }
+}

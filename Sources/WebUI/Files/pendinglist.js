@@ -1,0 +1,74 @@
+// Changes that await confirmation, and last wills, with the actions that end them.
+
+import { fromBase64, keyText } from './bytes.js';
+import { button, el, failure, number, say, show } from './dom.js';
+import { call } from './gateway.js';
+import { noteView } from './notes.js';
+import { confirmAndRevoke } from './revoke.js';
+import { mayConfirm, readLease } from './wills.js';
+
+export class PendingList {
+  /**
+   * @param {HTMLElement} title Shown above the list unless it is empty.
+   * @param {() => void} changed Called after an action.
+   */
+  constructor(title, changed) {
+    this.title = title;
+    this.changed = changed;
+    this.list = el('div');
+    this.problem = el('div');
+    this.node = el('section', { class: 'pending', 'aria-label': 'Pending confirmations' }, this.problem, this.list);
+    /** What the list shows, except for the remaining times. */
+    this.drawn = '';
+  }
+
+  /**
+   * Redraws only after a change, so that a refresh disturbs no click or focus.
+   * @param {import('./wills.js').Will[]} wills
+   * @param {AbortSignal} signal
+   */
+  async show(wills, signal) {
+    const leases = await Promise.all(wills.map((will) => readLease(will.lease, will, signal)));
+    const entries = await Promise.all(leases.map(async ({ will, mayRevoke }) =>
+      ({ will, mayRevoke, isConfirmable: mayRevoke || await mayConfirm(will, signal) })));
+    const content = JSON.stringify(entries);
+    if (content !== this.drawn) show(this.list, wills.length > 0 && this.title, entries.map((entry) => this.row(entry)));
+    this.drawn = content;
+    this.list.querySelectorAll('.left').forEach((place, index) => show(place, number(leases[index].TTL ?? 0)));
+  }
+
+  /** @param {{will: import('./wills.js').Will, mayRevoke: boolean, isConfirmable: boolean}} entry */
+  row({ will: { lease, note = {}, keys = [], key_count: count = 0 }, mayRevoke, isConfirmable }) {
+    const isChange = Number(count) > 0;
+    const rest = Number(count) - keys.length;
+    return el('div', { class: 'tools' },
+      el('p', {}, noteView(note), ' — ', keys.map((key) => keyText(fromBase64(key))).join(', ') || 'a last will',
+        rest > 0 && ` and ${number(rest)} more`,
+        `, ${isChange ? 'reverted' : 'runs'} in `, el('span', { class: 'figure left' }), '\u00a0s'),
+      isConfirmable &&
+        button(isChange ? 'Confirm' : 'Cancel the last will', () => this.act(() => confirm(lease)), { class: 'main' }),
+      mayRevoke && button(isChange ? 'Revert now …' : 'Run it now …', () => this.act(async () => {
+        if (await confirmAndRevoke(lease, 'Revoke its lease now?')) say('The lease is revoked.');
+      })));
+  }
+
+  /** @param {() => Promise<void>} action */
+  async act(action) {
+    show(this.problem);
+    try {
+      await action();
+    } catch (error) {
+      show(this.problem, failure(error));
+    }
+    this.changed();
+  }
+}
+
+/** @param {string} lease */
+async function confirm(lease) {
+  await call('memory/will', { lease });
+  // Revoking only tidies up, and would delete attached keys. The lease expires anyway.
+  await call('lease/timetolive', { ID: lease, keys: true })
+    .then(({ keys }) => keys || call('lease/revoke', { ID: lease })).catch(() => {});
+  say('Confirmed.');
+}

@@ -1,0 +1,102 @@
+// Shows the state of one rollout, and the actions on it that the user is permitted.
+
+import { prose } from './bidi.js';
+import { keyText } from './bytes.js';
+import { ask, button, el, failure, plural, say, show } from './dom.js';
+import { effectsOf, effectsView } from './effects.js';
+import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
+
+/** @typedef {{prefix: Uint8Array, record: object, refusals: object[], isStopped: boolean, stagedCount: number}} Rollout */
+
+/** @param {Rollout} rollout */
+export const rolloutName = ({ prefix }) => keyText(prefix) || 'all keys';
+
+export class RolloutControl {
+  /** @param {() => void} changed Called after an action. */
+  constructor(changed) {
+    this.changed = changed;
+    /** The error of the last action. */
+    this.problem = el('div');
+  }
+
+  /**
+   * @param {Rollout} rollout
+   * @param {unknown} details Shown before the actions.
+   * @returns {unknown} Children for `show`.
+   */
+  view(rollout, details) {
+    const { record, stagedCount, refusals, isStopped } = rollout;
+    const actions = [
+      !record.isDraft && mayWiden(rollout) && button(isStopped ? 'Retry …' : 'Widen …', () => this.widen(rollout)),
+      !record.isDraft && !isStopped && mayEnd(rollout) && button('Promote …', () => this.promote(rollout)),
+      mayEnd(rollout) && button('Abort …', () => this.abort(rollout)),
+    ].filter(Boolean);
+    return [
+      el('p', {}, `${plural(stagedCount, 'staged value')} for ${record.to}`,
+        record.reason && [': ', prose(record.reason)], record.isDraft && ', still being written',
+        isStopped && '. Stopped after a failure: all subscribers use the stable values'),
+      refusals.length > 0 && el('p', { class: 'failure' }, 'Failed on ',
+        refusals.map(({ instance, reason }, index) => [index > 0 && '; ', `${instance}: `, prose(reason)])),
+      details, actions.length > 0 && el('div', { class: 'actions' }, actions),
+    ];
+  }
+
+  /** @param {Rollout} rollout */
+  widen(rollout) {
+    const to = el('input', {
+      id: 'to', value: rollout.record.to, autocomplete: 'off', spellcheck: 'false', autofocus: true,
+    });
+    return this.decide('Apply', 'The rollout is updated.', async () => ({
+      title: `Subscribers for the rollout of ${rolloutName(rollout)}`,
+      content: [el('label', { for: 'to' }, 'A percentage such as 50%, or labels such as region=eu'), to],
+      act: (reason) => widen(rollout, to.value, reason),
+    }));
+  }
+
+  /** @param {Rollout} rollout */
+  promote(rollout) {
+    return this.decide('Promote', 'The rollout is promoted.', async () => {
+      const steps = await stepsToAll(await withAllValues(rollout));
+      return {
+        title: `Promote the rollout of ${rolloutName(rollout)}?`,
+        content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
+          effectsView(effectsOf(steps))],
+        act: (reason) => promote(rollout, steps, reason || String(rollout.record.reason ?? '')),
+      };
+    });
+  }
+
+  /** @param {Rollout} rollout */
+  abort(rollout) {
+    return this.decide('Abort', 'The rollout is aborted.', async () => {
+      const { values } = await withAllValues(rollout);
+      return {
+        title: `Abort the rollout of ${rolloutName(rollout)}?`,
+        content: [el('p', {}, 'All subscribers return to the stable values, which do not change.'),
+          effectsView(values.map(({ key }) => ({ verb: 'delete', name: `Staged value of ${keyText(key)}` })))],
+        act: (reason) => abort(rollout, reason),
+      };
+    });
+  }
+
+  /**
+   * Asks for confirmation and a reason, and acts.
+   * @param {string} action
+   * @param {string} outcome
+   * @param {() => Promise<{title: string, content: unknown, act: (reason: string) => Promise<void>}>} prepare
+   */
+  async decide(action, outcome, prepare) {
+    const reason = el('input', { id: 'reason', autocomplete: 'off', dir: 'auto' });
+    show(this.problem);
+    try {
+      const { title, content, act } = await prepare();
+      if (!await ask(title, el('div', {}, content, el('label', { for: 'reason' }, 'Reason'), reason), action)) return;
+      await act(reason.value);
+      say(outcome);
+    } catch (error) {
+      show(this.problem, failure(error));
+    }
+    document.activeElement?.blur();
+    this.changed();
+  }
+}

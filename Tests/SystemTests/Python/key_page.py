@@ -1,0 +1,413 @@
+"""Managing configuration from the Keys view, as several users. It enables authentication.
+
+Usage: key_page.py PORT [BEHAVIOUR...]
+"""
+
+import json
+import urllib.error
+
+from selenium.webdriver.common.keys import Keys
+
+from browser import Page
+from page_harness import b64, call, default_headers, get, put, run, writes
+
+GRANTS = {
+    "root": [],
+    "bob": [("READWRITE", "/")],
+    # Reads everything, and writes one prefix.
+    "carol": [("READ", "/"), ("READ", "martlet/"), ("READWRITE", "/limited/own/")],
+}
+tokens: dict[str, str] = {}
+
+
+def add_users() -> None:
+    for name, grants in GRANTS.items():
+        call("auth/user/add", {"name": name, "password": "secret"})
+        call("auth/role/add", {"name": name})
+        call("auth/user/grant", {"user": name, "role": name})
+        for kind, prefix in grants:
+            call("auth/role/grant", {"name": name, "perm": {
+                "permType": kind, "key": b64(prefix), "range_end": b64(prefix[:-1] + "0")}})
+    call("auth/enable", {})
+    for name in GRANTS:
+        tokens[name] = call("auth/authenticate", {"name": name, "password": "secret"})["token"]
+    default_headers["authorization"] = tokens["root"]
+
+
+def open_as(page: Page, user: str, address: str) -> None:
+    page.driver.get(page.url + "icon.svg")
+    page.driver.execute_script(
+        "sessionStorage['martlet-token'] = arguments[0]; sessionStorage['martlet-user'] = arguments[1]",
+        tokens[user], user)
+    page.open(address)
+
+
+def bob_writes(key: str, value: str | None, reason: str) -> None:
+    call("kv/txn", writes(**{key: value}), reason, tokens["bob"])
+
+
+def edit(page: Page, key: str, text: str) -> None:
+    open_as(page, "root", f"#/keys?key={key}")
+    page.click("Edit")
+    page.write(text)
+
+
+def save(page: Page) -> None:
+    page.click("Review")
+    page.click("Save")
+
+
+def commit_unconfirmed(values: dict[str, str], reason: str) -> None:
+    lease = call("lease/grant", {"TTL": 3600})["ID"]
+    call("memory/provisional", {"lease": lease, "txn": writes(**values)}, reason, tokens["bob"])
+
+
+def stage(prefix: str, values: dict[str, str]) -> None:
+    record = json.dumps({"to": "10%", "salt": "s", "reason": "try it out"})
+    call("kv/txn", writes(**{f"martlet/rollouts/values/{prefix}{name}": value for name, value in values.items()},
+                          **{f"martlet/rollouts/to/{prefix}": record}), "try it out")
+
+
+def buttons(page: Page) -> list[str]:
+    return [button.text for button in page.all("#view button") if button.is_displayed()]
+
+
+def shows_author_rule_and_history(page: Page) -> None:
+    put("martlet/rules//about/", "yaml")
+    long = "".join(f"setting{number}: {number}\n" for number in range(300))
+    bob_writes("/about/app.yaml", long, "first version")
+    bob_writes("/about/app.yaml", long + "more: 1\n", "<b>one more")
+    open_as(page, "root", "#/keys?key=/about/app.yaml")
+    page.shows(".last-change", "Last changed by bob, ")
+    page.shows(".last-change", ": <b>one more")
+    page.shows(".applied-rule", "Validation rule for /about/: yaml")
+    page.shows(".history", "first version")
+    assert page.driver.execute_script("""return [...document.querySelectorAll('.history summary')].map((entry) => {
+        const { x, y, height } = entry.getBoundingClientRect();
+        return entry.contains(document.elementFromPoint(x + 5, y + height / 2));
+    })""") == [True, True]
+
+    # An application's write is not attributed to the last person.
+    revision = put("/about/app.yaml", "a: 1\n")["header"]["revision"]
+    page.click("Reload")
+    page.shows(".last-change", "No author is recorded for this revision.")
+
+    # The value that a manual change replaced outlives compaction, and so does the watch for changes.
+    bob_writes("/about/app.yaml", "a: 2\n", "raise it")
+    put("/about/other", "1")
+    call("kv/compaction", {"revision": put("/about/other", "2")["header"]["revision"]})
+    open_as(page, "root", "#/keys?key=/about/app.yaml")
+    page.shows(".history", f"revision {revision}: version 3")
+    bob_writes("/about/app.yaml", None, "obsolete")
+    page.click("Reload")
+    page.shows(".last-change", "Deleted by bob, ")
+
+
+def pages_through_a_compacted_history(page: Page) -> None:
+    for number in range(45):
+        bob_writes("/versions/key", str(number), f"change {number}")
+    call("kv/compaction", {"revision": put("/versions/other", "1")["header"]["revision"]})
+    open_as(page, "root", "#/keys?key=/versions/key")
+    page.click("Older")
+    page.click("Older")
+    page.shows(".past", "only manual changes are retained")
+    assert [text.split()[-1] for text in page.texts(".history summary")] == [str(n) for n in reversed(range(45))]
+
+
+def confirms_and_reverts(page: Page) -> None:
+    # The list of pending changes names only their first 20 keys.
+    keys = [f"/confirm/{number:02}" for number in range(30)]
+    call("kv/txn", writes(**dict.fromkeys(keys, "old")))
+    commit_unconfirmed(dict.fromkeys(keys, "new"), "risky")
+    open_as(page, "root", "#/keys?in=/confirm/&key=/confirm/29")
+    page.shows(".pending", "risky")
+    page.click("Edit")
+    page.shows(".cautions", "awaits confirmation")
+    page.click("Cancel")
+    page.click("Revert now …")
+    page.click("Change 30 keys")
+    page.shows(".current > .value", "old")
+    page.until("the list has the old values", lambda: page.texts(".entries .preview") == ["old"] * 30)
+    assert not page.text(".pending")
+
+    # One that begins while the page is open appears by itself.
+    commit_unconfirmed({"/confirm/29": "newer"}, "again")
+    page.click("Confirm")
+    page.shows(".current > .value", "newer")
+    assert "pending" not in call("memory/wills", {}) and get("/confirm/29") == b"newer"
+
+
+def manages_a_rollout(page: Page) -> None:
+    call("kv/txn", writes(**{"/canary/limit": "100", "/canary/other": "x"}))
+    stage("/canary/", {"limit": "50", "new": "1"})
+    open_as(page, "root", "#/keys?key=/canary/other")
+    page.shows(".rollout", "The rollout of /canary/ stages no value for this key.")
+    page.open("#/changes")
+    page.click("/canary/limit", within="[aria-label=Rollouts]")
+    page.shows(".rollout", "2 staged values for 10%: try it out")
+    assert page.texts(".rollout del, .rollout ins") == ["−100", "+50"]
+    page.click("Edit")
+    page.shows(".cautions", "A rollout stages another value for 10%.")
+    page.click("Cancel")
+    # The promotion covers the other keys' staged values too.
+    page.click("Promote …")
+    page.shows("dialog .effects", "Creates 1 key\n/canary/new\nChanges 1 key\n/canary/limit")
+    page.click("Promote", within="dialog")
+    page.shows(".current > .value", "50")
+    page.shows(".last-change", "try it out")
+    assert not page.text(".rollout") and get("/canary/new") == b"1"
+
+
+def merges_changes_to_different_lines(page: Page) -> None:
+    put("/merge/lines", "a=1\r\nb=1\r\nc=1\r\n")
+    edit(page, "/merge/lines", "a=mine\nb=1\nc=1\n")
+    bob_writes("/merge/lines", "a=1\r\nb=bob\r\nc=1\r\nd=bob\r\n", "tune b")
+    save(page)
+    page.shows(".conflict", "bob, ")
+    page.shows(".conflict", "tune b")
+    page.shows(".editor", "your edit is merged")
+    assert page.driver.switch_to.active_element.tag_name == "h3"
+    assert get("/merge/lines") == b"a=1\r\nb=bob\r\nc=1\r\nd=bob\r\n"
+    # The merged text is still an unsaved edit.
+    page.click("Back to editing")
+    page.click("Cancel")
+    page.click("Cancel", within="dialog")
+    put("/merge/lines", "a=1\r\nb=bob\r\nc=program\r\nd=bob\r\n")
+    save(page)
+    page.shows(".conflict", "no author is recorded")
+    page.click("Save")
+    page.shows("#notice", "Saved at revision")
+    assert get("/merge/lines") == b"a=mine\r\nb=bob\r\nc=program\r\nd=bob\r\n"
+
+
+def asks_where_changes_overlap(page: Page) -> None:
+    theirs = "a=bob\nb=1\nc=bob\nd=1\ne=bob\n"
+    put("/merge/same", "a=1\nb=1\nc=1\nd=1\ne=1\n")
+    edit(page, "/merge/same", "a=mine\nb=1\nc=mine\nd=1\ne=1\n")
+    bob_writes("/merge/same", theirs, "mine first")
+    save(page)
+    page.shows(".choices", "Line 3")
+    # No key overwrites the other change, and neither does starting over.
+    page.press(Keys.ENTER)
+    page.save()
+    page.click("Back to editing")
+    save(page)
+    page.shows(".choices", "Line 3")
+    assert page.texts(".choice .value") == ["a=bob", "a=mine", "c=bob", "c=mine"]
+    page.all(".choice input")[1].click()
+    assert not page.all(".editor button.main")[0].is_enabled()
+    page.all(".choice input")[2].click()
+    page.click("Review the result")
+    assert get("/merge/same") == theirs.encode()
+    page.click("Save")
+    page.shows("#notice", "Saved at revision")
+    assert get("/merge/same") == b"a=mine\nb=1\nc=bob\nd=1\ne=bob\n"
+
+
+def keeps_lines_that_both_append(page: Page) -> None:
+    put("/merge/append", "a=1\n")
+    edit(page, "/merge/append", "a=1\nmine=1\n")
+    bob_writes("/merge/append", "a=1\nbob=1\n", "")
+    save(page)
+    page.shows(".choices", "Keep both")
+    page.all(".choice input")[2].click()
+    page.click("Review the result")
+    page.click("Save")
+    page.shows("#notice", "Saved at revision")
+    assert get("/merge/append") == b"a=1\nbob=1\nmine=1\n"
+
+
+def merges_by_the_table(page: Page) -> None:
+    """Each letter is a line. A conflict is written as (mine|theirs)."""
+    table = [
+        ("abc", "Xbc", "aYc", "XYc"), ("abc", "bc", "ab", "b"), ("abc", "aXc", "aXc", "aXc"),
+        ("abc", "Xabc", "abcY", "XabcY"), ("abc", "aXbc", "aYc", "aXYc"), ("abc", "abc", "Y", "Y"),
+        ("abc", "aXc", "aYc", "a(X|Y)c"), ("abc", "ac", "aYc", "a(|Y)c"), ("abc", "abcX", "abcY", "abc(X|Y)"),
+        ("abcd", "ad", "abYcd", "a(|bYc)d"), ("abcde", "aXe", "aYcZe", "a(X|YcZ)e"),
+        ("ab", "XNb", "aNb", "(XN|aN)b"), ("", "X", "Y", "(X|Y)"), ("abc", "XYc", "Zbc", "(X|Z)Yc"),
+        ("abcd", "ad", "aXYd", "a(|XY)d"), ("abc", "XYc", "aNbc", "XNYc"),
+    ]
+    open_as(page, "root", "#/keys")
+    results = page.driver.execute_script("""
+        return import('./merge.js').then(({ merge }) => arguments[0].map((texts) =>
+            merge(...texts.map((text) => [...text].join('\\n'))).map((part) =>
+                (Array.isArray(part) ? part.join('') : `(${part.mine.join('')}|${part.theirs.join('')})`)).join('')))
+        """, [row[:3] for row in table])
+    assert results == [row[3] for row in table], results
+
+
+def warns_of_broken_documents(page: Page) -> None:
+    put("/syntax/app.yaml", "a: 1\n")
+    edit(page, "/syntax/app.yaml", "a: 1\nb: c: d\n")
+    page.shows(".fault .warning", "This is not valid YAML: line 2")
+    page.shows(".fault", "Go to line 2")
+    page.click("Review")
+    page.click("Save anyway")
+    page.shows(".current .fault", "This is not valid YAML")
+    assert get("/syntax/app.yaml") == b"a: 1\nb: c: d\n"
+
+    # Without a file extension, the former value tells the format. Saving at once does not skip the warning.
+    put("/syntax/settings", '{"a": 1}')
+    edit(page, "/syntax/settings", '{"a": 1}')
+    page.driver.execute_script("""
+        document.querySelector('textarea').value = '{"a": 1,}';
+        for (const step of ['review', 'save']) document.querySelector('.editor button.main').click();""")
+    page.shows(".fault .warning", "This is not valid JSON")
+    page.until("the editor takes input again", lambda: not page.all(".editor[inert]"))
+    assert get("/syntax/settings") == b'{"a": 1}'
+    page.click("Discard")
+
+    for key, value in [("/syntax/bom.json", "\ufeff{}"), ("/syntax/app.toml", '["a"]\nb = 1\n')]:
+        put(key, "")
+        edit(page, key, "")
+        page.driver.execute_script("document.querySelector('textarea').value = arguments[0]", value)
+        save(page)
+        page.shows("#notice", "Saved at revision")
+        assert get(key) == value.encode()
+
+
+def checks_syntax_only_for_writable_keys(page: Page) -> None:
+    def check(key: str) -> dict:
+        return call("memory/checkvalues", {"kvs": [{"key": b64(key), "value": b64("[")}]}, token=tokens["carol"])
+
+    assert "invalid YAML" in check("martlet/syntax/yaml//limited/own/x")["faults"][0]["reason"]
+    for key in "martlet/syntax/yaml//limited/other/x", "martlet/syntax/xml//limited/own/x":
+        try:
+            raise AssertionError(check(key))
+        except urllib.error.HTTPError as error:
+            assert error.code == 403, error
+
+
+def lists_and_searches_values(page: Page) -> None:
+    call("kv/txn", writes(**{
+        "/list/a": "<b>one", "/list/b/deep": "x: 1\nhost: DB.example (main)\ny: 2\n", "/list/c": "", "/list/d": "\0\1",
+        "/list/db.example (old)": "gone"}))
+    open_as(page, "root", "#/keys?in=/list/")
+    page.until("the values are listed",
+               lambda: page.texts(".entries .preview") == ["<b>one", "empty", "2 B, binary", "gone"])
+    page.press("/", "db.example (")
+    page.shows(".foot", "2 keys found.")
+    assert page.texts(".entries a") == ["b/deep\n… host: DB.example (main) …", "db.example (old)\ngone"]
+    assert page.texts(".entries mark") == ["DB.example ("]
+    page.all("#keys-only")[0].click()
+    page.shows(".foot", "1 key found.")
+
+    for start in 0, 75:
+        call("kv/txn", writes(**{f"/matches/{number:03}": "same" for number in range(start, start + 75)}))
+    page.open("#/keys?in=/matches/&find=same")
+    page.shows(".foot", "100 keys found so far. Stopped after 100 keys, with 50 left.")
+    page.click("Continue")
+    page.shows(".foot", "150 keys found.")
+    assert page.texts(".entries .name") == [f"{number:03}" for number in range(150)]
+
+
+def bounds_the_values_that_it_reads(page: Page) -> None:
+    def received() -> int:
+        return page.driver.execute_script(
+            "return performance.getEntries().reduce((sum, entry) => sum + (entry.decodedBodySize ?? 0), 0)")
+
+    # The small values make the steps grow just before the large ones begin.
+    call("kv/txn", writes(**{f"/large/a{number:02}": "small" for number in range(20)}))
+    for number in range(60):
+        put(f"/large/b{number:02}", "x" * 500_000 + ("needle" if number == 59 else ""))
+    open_as(page, "root", "#/keys?in=/large/")
+    page.shows(".browser", "Stopped after 4.0 MB of values")
+    assert received() < 8_000_000, received()
+    shown = len([text for text in page.texts(".entries .preview") if text])
+    page.click("Load more values")
+    page.until("more values are shown", lambda: len([text for text in page.texts(".entries .preview") if text]) > shown)
+
+    page.open("#/keys?in=/large/&find=needle")
+    page.shows(".foot", "0 keys found so far. Stopped after")
+    assert 20_000_000 < received() < 36_000_000, received()
+    page.click("Continue")
+    page.shows(".foot", "1 key found.")
+
+
+def offers_only_permitted_actions(page: Page) -> None:
+    call("kv/txn", writes(**{"/limited/own/a": "1", "/limited/other/a": "1", "/limited/other/b": "1"}), "both")
+    put("martlet/rules//limited/other/", "integer")
+    put("martlet/rules//limited/own/", "integer")
+    put("/services/web/10.0.0.1:80", "")
+    put("/limited/own/leased", "1", lease=call("lease/grant", {"TTL": 3600})["ID"])
+    commit_unconfirmed({"/limited/other/b": "2"}, "not hers")
+    stage("/limited/other/", {"b": "3"})
+
+    open_as(page, "carol", "#/keys?in=/limited/other/&key=/limited/other/b")
+    page.shows(".pending", "not hers")
+    page.shows(".rollout", "+3")
+    page.shows(".history", "created")
+    page.all(".history summary")[-1].click()
+    page.shows(".history", "+")
+    page.press("e", "n")
+    assert buttons(page) == [] and not page.all(".editor"), buttons(page)
+
+    page.open("#/changes?in=/limited/own/a")
+    page.shows("#view", "not hers")
+    page.shows("#view", "1 staged value")
+    page.click("Details")
+    page.shows(".expansion", "Revert …")
+    assert buttons(page) == ["Details", "Revert …", "Newer", "Older"], buttons(page)
+    page.click("Revert …")
+    page.shows("dialog", "Only /limited/own/a")
+    assert "changed in revision" not in page.text("dialog")
+
+    page.open("#/leases")
+    page.shows(".leases", "Reverts a pending change")
+    assert [row.count("Revoke") for row in page.texts(".leases tbody tr") if "Reverts" in row] == [0]
+    assert [row.count("Revoke") for row in page.texts(".leases tbody tr") if "/leased" in row] == [1]
+    page.open("#/rules")
+    page.shows("#view", "/limited/own/")
+    assert [button.accessible_name for button in page.all("#view button")] == ["Check /limited/own/"]
+    page.open("#/services?name=web")
+    page.shows(".instances", "10.0.0.1:80")
+    assert buttons(page) == ["Open"], buttons(page)
+
+    page.open("#/keys?in=/limited/own/")
+    page.click("New key")
+    page.write("5")
+    page.all("#new-key")[0].send_keys(Keys.BACKSPACE, "ed")
+    page.click("Review")
+    page.shows(".editor", "do not grant read and write permission for /limited/owned")
+    page.all("#new-key")[0].send_keys(Keys.BACKSPACE * 2, "/new")
+    page.click("Review")
+    assert len(page.texts("#way option")) == 3 and "Canary" not in page.text("#way")
+    page.click("Save")
+    page.shows(".last-change", "carol")
+
+
+def isolates_right_to_left_text(page: Page) -> None:
+    def assert_left_to_right(selector: str, *words: str) -> None:
+        page.shows(selector, words[-1])
+        places = page.driver.execute_script("""
+            const walker = document.createTreeWalker(document.querySelector(arguments[0]), NodeFilter.SHOW_TEXT);
+            const nodes = [];
+            while (walker.nextNode()) nodes.push(walker.currentNode);
+            return arguments[1].map((word) => {
+                const node = nodes.find(({ data }) => data.includes(word));
+                const range = new Range();
+                range.setStart(node, node.data.indexOf(word));
+                range.setEnd(node, node.data.indexOf(word) + word.length);
+                return range.getBoundingClientRect().x;
+            })""", selector, words)
+        assert places == sorted(set(places)), (selector, places)
+
+    key, value = "/rtl/אחד/שתיים/7", 'שם: 42 ["مرحبا", "عالم"] \u202eleft right'
+    commit_unconfirmed({key: value}, "\u2069\u202eend")
+    open_as(page, "root", f"#/keys?in=/rtl/&find=7&key={key}")
+    assert_left_to_right(".pane h2", "rtl", "אחד", "שתיים", "7")
+    assert_left_to_right(".entries .name", "אחד", "שתיים", "7")
+    assert_left_to_right(".current > .value", "שם", "42", "مرحبا", "عالم", "left", "right")
+    assert_left_to_right(".pending p", "bob", "end", "—", "rtl")
+    assert page.driver.execute_script("return document.querySelector('.current > .value').textContent") == value
+    page.open("#/changes?in=/rtl/")
+    assert_left_to_right(".change-log .key", "אחד", "שתיים", "7")
+
+
+add_users()
+run([
+    shows_author_rule_and_history, pages_through_a_compacted_history, confirms_and_reverts, manages_a_rollout,
+    merges_changes_to_different_lines, asks_where_changes_overlap, keeps_lines_that_both_append, merges_by_the_table,
+    warns_of_broken_documents, checks_syntax_only_for_writable_keys, lists_and_searches_values,
+    bounds_the_values_that_it_reads, offers_only_permitted_actions, isolates_right_to_left_text,
+], globals())
