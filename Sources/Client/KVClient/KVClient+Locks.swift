@@ -35,16 +35,23 @@ public struct LockHandle: Equatable, Sendable {
 public struct LockLostError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The lock's or election's name.
     public let name: [UInt8]
-    /// Why the lease could not be renewed in time; nil if it was revoked or had expired.
+    /// Why the lease could not be renewed in time; nil if it was revoked or had expired, or
+    /// if the lock's key was deleted.
     public let cause: KVClientError?
 
     /// A one-line message.
     public var description: String {
         let reason =
             cause.map { "its lease was not renewed in time: \($0)" }
-            ?? "its lease was revoked or has expired"
+            ?? "its lease was revoked or has expired, or its key was deleted"
         return "\"\(String(decoding: name, as: UTF8.self))\" was lost: \(reason)"
     }
+}
+
+/// Another client still held the lock when the time to wait for it was over.
+package struct LockTimeoutError: Error, Sendable {
+    /// The holder's key.
+    package let holder: [UInt8]
 }
 
 extension KVClient {
@@ -63,26 +70,30 @@ extension KVClient {
         _ name: [UInt8], value: [UInt8] = [], ttlSeconds: Int64 = 10,
         _ body: @escaping @Sendable (LockHandle) async throws -> Value
     ) async throws -> Value {
+        try await withLock(name, value: value, ttlSeconds: ttlSeconds, timeout: nil, body)
+    }
+
+    /// Throws `LockTimeoutError` if another client holds the lock after `timeout`. A free lock is
+    /// acquired even with a timeout of zero.
+    package func withLock<Value: Sendable>(
+        _ name: [UInt8], value: [UInt8], ttlSeconds: Int64, timeout: Duration?,
+        _ body: @escaping @Sendable (LockHandle) async throws -> Value
+    ) async throws -> Value {
         let requestedAt = ContinuousClock.now
         let lease = try await leaseGrant(ttlSeconds: ttlSeconds)
         // Revoke in a new task, so that waiters do not have to wait for the lease to expire even if
         // this task is cancelled.
         func release() async { await Task { _ = try? await leaseRevoke(lease.id) }.value }
         do {
-            let value = try await withThrowingTaskGroup(of: Value.self) { group in
-                defer { group.cancelAll() }
-                group.addTask {
-                    throw try await self.renewUntilLost(
-                        lease.id, lease.ttl, since: requestedAt, name)
+            let value = try await Self.run {
+                let lock = try await self.acquire(name, value, lease: lease.id, timeout: timeout)
+                return try await Self.run {
+                    try await body(lock)
+                } unless: {
+                    try await self.waitUntilDeleted(lock)
                 }
-                group.addTask {
-                    let lock = try await self.campaign(for: name, value, lease: lease.id)
-                    return try await body(lock)
-                }
-                guard let value = try await group.next() else {
-                    throw KVClientError.cancelledByCaller
-                }
-                return value
+            } unless: {
+                try await self.renewUntilLost(lease.id, lease.ttl, since: requestedAt, name)
             }
             await release()
             return value
@@ -137,6 +148,58 @@ extension KVClient {
         request.sortTarget = .create
         request.limit = 1
         return try await range(request)
+    }
+
+    /// Runs `work`. If `failure` returns first, cancels the work, waits for it, and throws that
+    /// error.
+    private static func run<Value: Sendable>(
+        _ work: @escaping @Sendable () async throws -> Value,
+        unless failure: @escaping @Sendable () async throws -> any Error
+    ) async throws -> Value {
+        try await withThrowingTaskGroup(of: Value.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { throw try await failure() }
+            group.addTask { try await work() }
+            guard let value = try await group.next() else { throw KVClientError.cancelledByCaller }
+            return value
+        }
+    }
+
+    private func acquire(_ name: [UInt8], _ value: [UInt8], lease: Int64, timeout: Duration?)
+        async throws -> LockHandle
+    {
+        guard let timeout else { return try await campaign(for: name, value, lease: lease) }
+        return try await Self.run {
+            try await self.campaign(for: name, value, lease: lease)
+        } unless: {
+            try await Task.sleep(for: timeout)
+            while true {
+                if let holder = try await self.leader(of: name), holder.lease != lease {
+                    return LockTimeoutError(holder: Array(holder.key))
+                }
+                // The lock is free or ours, so the campaign is about to end.
+                try await Task.sleep(for: .milliseconds(20))
+            }
+        }
+    }
+
+    /// Detects a revocation before the next renewal would, and a deletion of the key, which no
+    /// renewal detects. Throws if the task is cancelled.
+    private func waitUntilDeleted(_ lock: LockHandle) async throws -> LockLostError {
+        // Most locks are released sooner, and need no watch.
+        try await Task.sleep(for: .milliseconds(100))
+        var updates = follow(.key(lock.key)).makeAsyncIterator()
+        while let update = try? await updates.next() {
+            let isDeleted: Bool =
+                switch update {
+                case .state(let pairs, _): pairs.first?.createRevision != lock.fencingToken
+                case .changes(let events, _): events.contains { $0.type == .delete }
+                case .interrupted, .resumed: false
+                }
+            if isDeleted { return LockLostError(name: lock.name, cause: nil) }
+        }
+        // The server has rejected the watch. The renewals still detect the end of the lease.
+        while true { try await Task.sleep(for: Self.longWait) }
     }
 
     private func campaign(
