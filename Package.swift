@@ -92,7 +92,10 @@ let package = Package(
         library("Sources/Support/ByteCoding"),
         library("Sources/Support/JSONCoding"),
         library("Sources/Support/YAMLParsing", ["CYAML", "JSONCoding"]),
-        library("Sources/Support/ConfigDocuments", ["JSONCoding", "TextDecoding", "YAMLParsing"]),
+        .target(
+            name: "ConfigDocuments", dependencies: ["JSONCoding", "TextDecoding", "YAMLParsing"],
+            path: "Sources/Support/ConfigDocuments",
+            linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
         library("Sources/Support/ServiceProcess", ["JSONCoding", "Logging"]),
         library("Sources/Support/TextDecoding"),
         library("Sources/Support/RegularExpressions", ["TextDecoding"]),
@@ -188,7 +191,8 @@ let package = Package(
         library(
             "Sources/Agent/AgentCore",
             [
-                "Crypto", "EtcdMessages", "EtcdWire", "FileAccess", "GoTemplate", "HTTP2",
+                "ConfigDocuments", "Crypto", "EtcdMessages", "EtcdWire", "FileAccess", "GoTemplate",
+                "HTTP2",
                 "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
                 "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
                 "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
@@ -255,7 +259,8 @@ let package = Package(
             "Tests/Client/KVClientTests",
             ["Crypto", "EtcdMessages", "EtcdWire", "HTTP2", "KVClient", "NIOCore", "NIOPosix"]),
         tests(
-            "Tests/Client/KVConfigurationTests", ["Configuration", "KVClient", "KVConfiguration"]),
+            "Tests/Client/KVConfigurationTests",
+            ["ConfigDocuments", "Configuration", "FileAccess", "KVClient", "KVConfiguration"]),
         tests("Tests/Client/KVDiscoveryTests", ["JSONCoding", "KVClient", "KVDiscovery"]),
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
         tests(

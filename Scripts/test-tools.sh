@@ -32,11 +32,11 @@ pip_install() {
 
 python_clients() {
     local venv=.build/test-venv
-    "$venv/bin/python" -c 'import etcd3, etcd3gw, websocket, selenium, patroni.dcs.etcd3
+    "$venv/bin/python" -c 'import dotenv, etcd3, etcd3gw, websocket, selenium, patroni.dcs.etcd3
 import opentelemetry.proto.trace.v1.trace_pb2' 2>/dev/null && return
     [ "$action" = install ] || exit 1
     echo "installing the Python clients"
-    pip_install "$venv" grpcio etcd3 etcd3gw websocket-client selenium \
+    pip_install "$venv" grpcio etcd3 etcd3gw websocket-client selenium python-dotenv \
         'patroni[etcd3]' 'psycopg[binary]' opentelemetry-proto
 }
 

@@ -9,7 +9,8 @@ extension ExitStatus {
           1  key not found, or another failure; see stderr
           2  invalid arguments
           3  outcome unknown: a write may have been applied; stderr shows how to check
-          `lease run`, `lock` and `elect` exit with their command's exit code,
+          4  the wait that --timeout allows is over
+          `run`, `lease run`, `lock` and `elect` exit with their command's exit code,
           or with 128 + N if signal N terminated it.
         """
 }

@@ -24,7 +24,8 @@ struct KVCtl: AsyncParsableCommand {
                 name: "KEYS",
                 subcommands: [
                     GetCommand.self, PutCommand.self, DeleteCommand.self, TxnCommand.self,
-                    WatchCommand.self, LeaseCommand.self, LockCommand.self, ElectCommand.self,
+                    WatchCommand.self, RunCommand.self, LeaseCommand.self, LockCommand.self,
+                    ElectCommand.self,
                 ]),
             CommandGroup(
                 name: "CHANGES",
@@ -67,6 +68,7 @@ enum Examples {
           kvctl rollback config --to 10m                  revert the last ten minutes of changes
           kvctl watch config/ --prefix                    stream changes
           kvctl watch config/ --prefix -- ./reload.sh     run a command now and on every change
+          kvctl run config/ -- ./server                   run a program with its configuration
           kvctl lease run --ttl 10s --put /services/web/1=10.0.0.1:80 -- ./server
                                                           register a service while it runs
           kvctl service list                              list services and their health

@@ -1,35 +1,43 @@
 import ClientCommand
 import Foundation
-import KVClient
 import Testing
 
 @testable import kvctl
 
 @Suite("Files written by kvctl watch") struct SyncedFileTests {
-    /// The file's content for these keys, and the warnings.
+    private func values(_ pairs: [(String, String)], prefix: String) -> PrefixValues {
+        var values = PrefixValues(prefix: Array(prefix.utf8))
+        for (key, value) in pairs { values.values[Array(key.utf8)] = Array(value.utf8) }
+        return values
+    }
+
+    /// The file's content for these prefixes, and the warnings.
     private func content(
-        _ pairs: [(String, String)], _ format: SyncedFile.Format, prefix: String = "cfg",
-        expansion: SyncedFile.Expansion? = nil
+        of prefixes: [PrefixValues], _ format: SettingList.Format = .variables, flags: [String]
     ) throws -> (text: String, complaints: Set<String>) {
-        let path = NSTemporaryDirectory() + "kept-\(UUID())"
+        let path = NSTemporaryDirectory() + "synced-\(UUID())"
         defer { try? FileManager.default.removeItem(atPath: path) }
-        var file = SyncedFile(path, format, prefix: Array(prefix.utf8), expansion: expansion)
-        file.apply(
-            pairs.map { key, value in
-                var event = Etcd.Event()
-                event.kv.key = Data(key.utf8)
-                event.kv.value = Data(value.utf8)
-                return event
-            })
-        try file.write(file.content())
-        return (try String(contentsOfFile: path, encoding: .utf8), try file.content().complaints)
+        var delivery = Delivery(
+            try DeliveryOptions.parse([format == .json ? "--json" : "--env", path] + flags))
+        try delivery.writeFiles(delivery.render(prefixes))
+        return (
+            try String(contentsOfFile: path, encoding: .utf8),
+            Set(delivery.warnings.map { String($0.trimmingPrefix("\(path): ")) })
+        )
+    }
+
+    private func content(
+        _ pairs: [(String, String)], _ format: SettingList.Format, prefix: String = "cfg",
+        flags: [String] = []
+    ) throws -> (text: String, complaints: Set<String>) {
+        try content(of: [values(pairs, prefix: prefix)], format, flags: flags)
     }
 
     @Test("a shell reads back every stored value unchanged")
     func shell() throws {
         let values = [
             "plain/x:1,2", "", "two words", "it's", "$HOME `id` \\ \"", "'$HOME' `id` \\n \\\\ \"",
-            "a\nb", "é # !", "a'\nb", "*",
+            "a\nb", "é # !", "a'\nb", "*", #"C:\logs\"#, #"\\host\x"#, #"a\"#,
         ]
         let pairs = values.enumerated().map { ("cfg/v\($0)", $1) }
         let text = try content(pairs, .variables).text
@@ -61,11 +69,10 @@ import Testing
             ])
     }
 
-    private func expanded(_ pairs: [(String, String)], _ format: SyncedFile.Format = .variables)
+    private func expanded(_ pairs: [(String, String)], _ format: SettingList.Format = .variables)
         throws -> String
     {
-        let expansion = SyncedFile.Expansion(watchedKey: Array("cfg".utf8), defaultFormat: nil)
-        return try content(pairs, format, expansion: expansion).text
+        try content(pairs, format, flags: ["--expand"]).text
     }
 
     @Test("documents supply their settings to their directory, and keys override them")
@@ -88,9 +95,10 @@ import Testing
 
     @Test("a format applies to keys without an extension")
     func defaultFormat() throws {
-        let expansion = SyncedFile.Expansion(watchedKey: Array("cfg".utf8), defaultFormat: .yaml)
         let pairs = [("cfg", "a: 1"), ("cfg/db", "b: 2")]
-        #expect(try content(pairs, .variables, expansion: expansion).text == "A=1\nDB_B=2\n")
+        #expect(
+            try content(pairs, .variables, flags: ["--expand", "--format", "yaml"]).text
+                == "A=1\nDB_B=2\n")
     }
 
     @Test(
@@ -108,6 +116,40 @@ import Testing
     func collisions(pairs: [(String, String)], words: String) throws {
         let failure = try #require(throws: CommandFailure.self) { try expanded(pairs) }
         #expect(failure.text.contains(words), "\(failure.text)")
+    }
+
+    @Test("a later prefix overrides an earlier one, and a list replaces a list")
+    func prefixes() throws {
+        let base = values([("a/app.yml", "x: 1\ny: 1\nl: [1, 2]\nm: [1]\nn: [1, 2]")], prefix: "a/")
+        let later = values(
+            [("b/o.yml", "l: [3]\nm: []"), ("b/x", "2"), ("b/n", "3,4")], prefix: "b/")
+        #expect(
+            try content(of: [base, later], flags: ["--expand"]).text == "Y=1\nL_0=3\nN=3,4\nX=2\n")
+        #expect(try expanded([("cfg/a.yml", "l: [1, 2]"), ("cfg/l", "3")]) == "L=3\n")
+    }
+
+    @Test("an unknown profile or layer is an error, and unused profiles and formats are named")
+    func selection() throws {
+        let pairs = [("cfg/.env", "A=1"), ("cfg/.env.prod", "A=2"), ("cfg/log.xml", "<a/>")]
+        let (text, complaints) = try content(pairs, .variables, flags: ["--expand"])
+        #expect(text == "A=1\nLOG_XML='<a/>'\n")
+        #expect(complaints.contains { $0.contains("prod, none is active") })
+        #expect(complaints.contains { $0.contains("does not read .xml") })
+        for (flag, words) in [("--config-profile", "the profiles are prod"), ("--layer", "no key")]
+        {
+            let failure = #expect(throws: CommandFailure.self) {
+                try content(pairs, .variables, flags: ["--expand", flag, "prd"])
+            }
+            #expect(failure?.text.contains(words) == true)
+        }
+    }
+
+    @Test("a profile file applies if it is the watched key")
+    func watchedProfile() throws {
+        let key = "cfg/.env.prod"
+        #expect(
+            try content([(key, "A=2")], .variables, prefix: key, flags: ["--expand"]).text
+                == "A=2\n")
     }
 
     @Test("a prefix that ends within a name warns of its neighbors")

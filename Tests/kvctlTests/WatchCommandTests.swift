@@ -110,16 +110,16 @@ struct WatchCommandTests {
     @Test("a terminal's signal is forwarded only to a command that started after it")
     func earlySignal() async throws {
         func end(after signal: CaughtSignals.Arrival) async throws -> Int32 {
-            let current = CurrentChild()
+            let supervisor = Supervisor()
             let start = { @Sendable () throws(CommandFailure) in
                 try ChildProcess.start(["sleep", "60"])
             }
-            let child = try #require(try await current.start(start))
-            await current.forward(signal)
-            await current.forward(
+            let exit = try await supervisor.start(start)
+            await supervisor.receive(signal)
+            await supervisor.receive(
                 .init(
                     number: SIGTERM, isFromTerminal: false, nanoseconds: CaughtSignals.now()))
-            return await child.wait()
+            return await exit.value
         }
         let early = CaughtSignals.Arrival(number: SIGINT, isFromTerminal: true, nanoseconds: 0)
         #expect(try await end(after: early) == 128 + SIGINT)

@@ -6,6 +6,8 @@ package enum ExitStatus {
     package static let failure: Int32 = 1
     package static let usage: Int32 = 2
     package static let outcomeUnknown: Int32 = 3
+    /// The time that `--timeout` allows for waiting is over.
+    package static let timedOut: Int32 = 4
 
     package static func of(_ error: KVClientError) -> Int32 {
         switch error.kind {

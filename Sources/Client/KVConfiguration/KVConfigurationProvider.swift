@@ -10,7 +10,9 @@
 // Limits. Without `run`, the configuration stays as it was at startup. Only the names listed in
 // `Options.secrets` are hidden from logs and from the cache file.
 
+import ConfigDocuments
 import Configuration
+import FileAccess
 import KVClient
 import KVRollouts
 import Logging
@@ -33,14 +35,30 @@ public final class KVConfigurationProvider: Sendable {
         /// The identity under which the program takes part in rollouts. The provider then reports
         /// the applied revision to the cluster, and `reportFailure` rejects a configuration.
         public var subscriber: Subscriber?
-        /// Whether keys named like `application.yaml`, `app.json`, `app.properties` or `.env`
-        /// supply their settings to the directory that they are in.
+        /// Whether keys named like `application.yaml`, `app.json`, `app.toml`, `app.properties` or
+        /// `.env` supply their settings to the directory that they are in.
         public var expandsDocuments: Bool = false
+        /// With `expandsDocuments`, the profiles whose files and sections override the base file,
+        /// such as `prod` for `application-prod.yaml`. A later profile overrides an earlier one.
+        public var profiles: [String] = []
+        /// With `expandsDocuments`, file names. In a directory that has one of them, only these
+        /// files apply, and a later one overrides an earlier one.
+        public var layers: [String] = []
+        /// With `expandsDocuments`, the encoding of files that are not UTF-8, such as `GBK`. The
+        /// default for `.properties` files is ISO-8859-1.
+        public var encoding: String?
         /// Receives connection losses and recoveries, and invalid documents.
         public var logger = Logger(label: "KVConfiguration")
 
         /// Creates options without secrets or a cache file.
         public init() {}
+
+        var expansion: StoredConfiguration.Expansion? {
+            guard expandsDocuments else { return nil }
+            return StoredConfiguration.Expansion(
+                selection: LayerSelection(profiles: profiles, files: layers),
+                encoding: encoding.flatMap(TextEncoding.init(named:)))
+        }
     }
 
     private struct ValueWatcher {
@@ -93,6 +111,10 @@ public final class KVConfigurationProvider: Sendable {
     public convenience init(
         _ client: KVClient, prefix: String, options: Options = Options()
     ) async throws {
+        if let name = options.encoding, TextEncoding(named: name) == nil {
+            throw KVConfigurationError(
+                place: "Options.encoding", cause: "\(name) is unknown; `iconv -l` lists the names")
+        }
         self.init(empty: client, prefix: prefix, options: options)
         var notices = followed.makeAsyncIterator()
         switch try await notices.next() {
@@ -108,6 +130,11 @@ public final class KVConfigurationProvider: Sendable {
             writeCache()
         case nil: throw CancellationError()
         case .changes, .resumed: preconditionFailure("the first update must be the initial state")
+        }
+        for profile in current.unknownProfiles {
+            options.logger.warning(
+                "no file or section belongs to a selected profile",
+                metadata: ["profile": "\(profile)"])
         }
     }
 
@@ -125,7 +152,7 @@ public final class KVConfigurationProvider: Sendable {
                 configuration: StoredConfiguration(
                     providerName: providerName, prefix: self.prefix,
                     secrets: SecretNames(options.secrets),
-                    expandsDocuments: options.expandsDocuments)))
+                    expansion: options.expansion)))
     }
 
     /// The updates of the prefix, including staged values if the program is a subscriber.
@@ -195,7 +222,7 @@ public final class KVConfigurationProvider: Sendable {
     /// Writes the cache file, if one is configured. A failure is only logged.
     func writeCache() {
         guard let path = options.cachePath else { return }
-        do throws(ConfigurationCache.Fault) {
+        do throws(FileError) {
             try ConfigurationCache(path: path).write(
                 current.pairs(withSecrets: options.cachesSecrets))
         } catch {
@@ -221,7 +248,7 @@ extension KVConfigurationProvider: ConfigProvider {
     ) async throws -> LookupResult {
         var configuration = StoredConfiguration(
             providerName: providerName, prefix: prefix, secrets: SecretNames(options.secrets),
-            expandsDocuments: options.expandsDocuments)
+            expansion: options.expansion)
         guard !options.expandsDocuments else {
             // Any configuration file under the prefix may define the setting, so read all keys.
             let pairs =

@@ -4,54 +4,16 @@ import KVClient
 
 /// A snapshot of the configuration under a prefix. Performs no I/O.
 struct StoredConfiguration: Sendable {
-    /// A key's value.
-    struct Entry: Equatable, Sendable {
-        /// The result of parsing a value.
-        enum Reading: Equatable, Sendable {
-            case plain
-            case document(StoredDocument)
-            /// The value starts like a document but is invalid, for this reason.
-            case broken(String)
-        }
+    /// How keys that hold configuration files are read.
+    struct Expansion: Sendable {
+        var selection: LayerSelection = LayerSelection()
+        var encoding: TextEncoding?
+    }
 
-        let value: [UInt8]
-        let reading: Reading
-        /// The parse error, if the previous valid document is used in place of this value.
-        let parseError: String?
-        /// Set if the key holds a file whose settings belong to the key's directory.
-        let format: DocumentFormat?
-        /// The last valid document under this key, which is the value unless that is broken.
-        let lastValid: Document?
-
-        struct Document: Equatable, Sendable {
-            let value: [UInt8]
-            let content: StoredDocument
-        }
-
-        /// - Parameter former: the key's previous entry. If that was a map and the new value is an
-        ///   invalid document, the map stays in use, so that a typo does not remove settings.
-        init(_ value: [UInt8], format: DocumentFormat?, replacing former: Entry?) {
-            (self.value, self.format) = (value, format)
-            let replacesMap = if case .document(.map)? = former?.reading { true } else { false }
-            do throws(StoredDocument.Fault) {
-                let document =
-                    if let format { try StoredDocument.read(value, as: format) } else {
-                        try StoredDocument.read(value, replacesMap: replacesMap)
-                    }
-                reading = document.map { .document($0) } ?? .plain
-                lastValid = document.map { Document(value: value, content: $0) }
-                parseError = nil
-            } catch {
-                lastValid = former?.lastValid
-                if let former, replacesMap {
-                    reading = former.reading
-                    parseError = error.reason
-                } else {
-                    reading = .broken(error.reason)
-                    parseError = nil
-                }
-            }
-        }
+    /// What the files of one directory supply.
+    private struct Directory: Sendable {
+        let layers: [(file: String, document: StoredDocument)]
+        let knownProfiles: Set<String>
     }
 
     /// The result of an update.
@@ -65,18 +27,27 @@ struct StoredConfiguration: Sendable {
     let prefix: String
     let secrets: SecretNames
     /// Indexed by key, without the prefix.
-    private(set) var entries: [String: Entry] = [:]
+    private(set) var entries: [String: StoredValue] = [:]
 
-    private let expandsDocuments: Bool
+    private let expansion: Expansion?
     /// The names of the entries that have a format, by their directory.
     private var files: [String: Set<String>] = [:]
+    private var directories: [String: Result<Directory, KVConfigurationError>] = [:]
 
-    init(providerName: String, prefix: String, secrets: SecretNames, expandsDocuments: Bool = false)
-    {
-        self.expandsDocuments = expandsDocuments
+    init(providerName: String, prefix: String, secrets: SecretNames, expansion: Expansion? = nil) {
+        self.expansion = expansion
         self.providerName = providerName
         self.prefix = prefix
         self.secrets = secrets
+    }
+
+    /// The selected profiles that no file mentions, which suggests a typo.
+    var unknownProfiles: [String] {
+        expansion?.selection.profiles.filter { profile in
+            !directories.values.contains {
+                (try? $0.get())?.knownProfiles.contains(profile) ?? true
+            }
+        } ?? []
     }
 
     // MARK: - Updates
@@ -84,13 +55,14 @@ struct StoredConfiguration: Sendable {
     /// Replaces all entries.
     mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
         let before = entries
-        (entries, files) = ([:], [:])
+        (entries, files, directories) = ([:], [:], [:])
         var taken = UpdateResult()
         for (key, value) in pairs {
             guard let name = name(of: key) else { continue }
             put(value, under: name, replacing: before[name], &taken)
         }
         taken.hasChanges = entries != before
+        resolveChangedDirectories()
         return taken
     }
 
@@ -105,20 +77,26 @@ struct StoredConfiguration: Sendable {
             guard let name = name(of: event.kv.keyText) else { continue }
             if event.type == .put {
                 put(Array(event.kv.value), under: name, replacing: entries[name], &taken)
-            } else if entries.removeValue(forKey: name) != nil {
+            } else if let removed = entries.removeValue(forKey: name) {
                 files[Self.directory(of: name)]?.remove(name)
+                if removed.format != nil { directories[Self.directory(of: name)] = nil }
                 taken.hasChanges = true
             }
         }
+        resolveChangedDirectories()
         return taken
     }
 
     private mutating func put(
-        _ value: [UInt8], under name: String, replacing before: Entry?, _ taken: inout UpdateResult
+        _ value: [UInt8], under name: String, replacing before: StoredValue?,
+        _ taken: inout UpdateResult
     ) {
-        let format = expandsDocuments ? DocumentFormat(fileName: name.utf8) : nil
-        if format != nil { files[Self.directory(of: name), default: []].insert(name) }
-        let entry = Entry(value, format: format, replacing: before)
+        let entry = StoredValue(
+            value, fileName: Self.fileName(of: name), expansion: expansion, replacing: before)
+        if entry.format != nil {
+            files[Self.directory(of: name), default: []].insert(name)
+            directories[Self.directory(of: name)] = nil
+        }
         entries[name] = entry
         guard entry != before else { return }
         taken.hasChanges = true
@@ -128,6 +106,32 @@ struct StoredConfiguration: Sendable {
                 place: prefix + name, cause: "\(error); the previous version stays in use"))
     }
 
+    private mutating func resolveChangedDirectories() {
+        for (directory, names) in files where directories[directory] == nil {
+            directories[directory] = Result { [self] () throws(KVConfigurationError) in
+                try resolve(names)
+            }
+        }
+    }
+
+    private func resolve(_ names: Set<String>) throws(KVConfigurationError) -> Directory {
+        let paths = Dictionary(names.map { (Self.fileName(of: $0), $0) }) { first, _ in first }
+        let resolved = try DocumentLayers(
+            files: paths.keys.sorted(), selection: expansion?.selection ?? LayerSelection()
+        ) { (file) throws(KVConfigurationError) in
+            let name: String = paths[file, default: file]
+            switch entries[name]?.reading {
+            case .file(let sections): return sections
+            case .broken(let reason): throw invalidDocument(name, reason)
+            case .plain, .document, nil: return []
+            }
+        }
+        return Directory(
+            layers: resolved.layers.compactMap { layer in
+                StoredDocument(layer.settings).map { (paths[layer.file, default: layer.file], $0) }
+            }, knownProfiles: resolved.knownProfiles)
+    }
+
     /// The key without the prefix.
     private func name(of key: String) -> String? {
         key.hasPrefix(prefix) ? String(key.dropFirst(prefix.count)) : nil
@@ -135,6 +139,10 @@ struct StoredConfiguration: Sendable {
 
     private static func directory(of name: String) -> String {
         String(name[..<(name.lastIndex(of: "/") ?? name.startIndex)])
+    }
+
+    private static func fileName(of name: String) -> String {
+        String(name.split(separator: "/", omittingEmptySubsequences: false).last ?? "")
     }
 
     // MARK: - Lookup
@@ -150,58 +158,65 @@ struct StoredConfiguration: Sendable {
                 if let entry = entries[above] { return found(entry, above) }
                 continue
             }
-            if entries[above]?.format == nil, let found = try find(name, from: count, in: above) {
-                return found
-            }
+            if let found = try find(name, from: count, in: above) { return found }
             if let found = try find(name, from: count, inFilesOf: above) { return found }
         }
         return nil
     }
 
-    /// Files of one directory have no precedence over each other, so they must agree.
+    /// Unrelated files of one directory have no precedence over each other, so they must agree.
     private func find(_ name: [String], from count: Int, inFilesOf directory: String)
         throws(KVConfigurationError) -> FoundValue?
     {
         var first: FoundValue?
-        for file in files[directory]?.sorted() ?? [] {
-            guard let found = try find(name, from: count, in: file) else { continue }
+        for (file, document) in try directories[directory]?.get().layers ?? [] {
+            guard let found = find(name, from: count, in: document, of: file) else { continue }
             if let first, first.document != found.document {
                 throw KVConfigurationError(
                     place: first.place,
-                    cause: "\(prefix)\(file) sets a different value; remove one of them")
+                    cause: "\(prefix)\(file) sets a different value; remove one of them, or "
+                        + "order them with Options.layers")
             }
             first = first ?? found
         }
         return first
     }
 
-    /// Looks for the components from `count` on in the document of an entry.
+    /// Looks for the components from `count` on in an entry that is not a file.
     private func find(_ name: [String], from count: Int, in entryName: String)
         throws(KVConfigurationError) -> FoundValue?
     {
-        guard let entry = entries[entryName] else { return nil }
+        guard let entry = entries[entryName], entry.format == nil else { return nil }
         switch entry.reading {
-        case .plain: return nil
-        case .broken(let reason):
-            throw KVConfigurationError(
-                place: prefix + entryName, cause: "invalid document: \(reason)")
-        case .document(let document):
-            let rest = name.dropFirst(count)
-            guard let part = document.find(rest, in: entry.format ?? .yaml) else { return nil }
-            if case .map = part { return nil }
-            let isSecretVariable =
-                entry.format == .env
-                && secrets.cover(
-                    variable: StoredDocument.variable(rest), in: Self.directory(of: entryName))
-            return FoundValue(
-                place: "\(rest.joined(separator: ".")) in \(prefix)\(entryName)",
-                isSecret: secrets.cover(name.joined(separator: ".")) || isSecretVariable
-                    || secrets.cover(entryName),
-                bytes: nil, document: part)
+        case .plain, .file: return nil
+        case .broken(let reason): throw invalidDocument(entryName, reason)
+        case .document(let document): return find(name, from: count, in: document, of: entryName)
         }
     }
 
-    private func found(_ entry: Entry, _ name: String) -> FoundValue {
+    private func find(
+        _ name: [String], from count: Int, in document: StoredDocument, of entryName: String
+    ) -> FoundValue? {
+        let rest = name.dropFirst(count)
+        let format: DocumentFormat = entries[entryName]?.format ?? .yaml
+        guard let part = document.find(rest, in: format) else { return nil }
+        if case .map = part { return nil }
+        let isSecretVariable =
+            format == .env
+            && secrets.cover(
+                variable: StoredDocument.variable(rest), in: Self.directory(of: entryName))
+        return FoundValue(
+            place: "\(rest.joined(separator: ".")) in \(prefix)\(entryName)",
+            isSecret: secrets.cover(name.joined(separator: ".")) || isSecretVariable
+                || secrets.cover(entryName),
+            bytes: nil, document: part)
+    }
+
+    private func invalidDocument(_ name: String, _ reason: String) -> KVConfigurationError {
+        KVConfigurationError(place: prefix + name, cause: "invalid document: \(reason)")
+    }
+
+    private func found(_ entry: StoredValue, _ name: String) -> FoundValue {
         let isSecret =
             secrets.cover(name)
             || entry.reading != .plain && secrets.reachBelow(scope(of: entry, name))
@@ -212,7 +227,7 @@ struct StoredConfiguration: Sendable {
     }
 
     /// The path that a document's settings are relative to.
-    private func scope(of entry: Entry, _ name: String) -> String {
+    private func scope(of entry: StoredValue, _ name: String) -> String {
         entry.format == nil ? name : Self.directory(of: name)
     }
 
@@ -231,8 +246,13 @@ struct StoredConfiguration: Sendable {
             }
             // Without a valid version the secret parts cannot be identified, so omit the whole
             // document.
-            let text = entry.lastValid?.content.text(
-                without: secrets, at: scope, format: entry.format)
+            let text: String? =
+                switch entry.lastValid?.reading {
+                case .document(let document): document.json(without: secrets, at: scope)?.text
+                case .file(let sections):
+                    entry.format.map { secrets.redact(sections, $0, in: scope) }
+                case .plain, .broken, nil: nil
+                }
             return text.map { (prefix + name, Array($0.utf8)) }
         }
     }

@@ -1,4 +1,5 @@
 import ConfigDocuments
+import JSONCoding
 import YAMLParsing
 
 /// A parsed JSON or YAML value that holds part of the configuration.
@@ -107,6 +108,21 @@ indirect enum StoredDocument: Equatable, Sendable {
             var members: [String: StoredDocument] = [:]
             for entry in entries { members[entry.name] = StoredDocument(entry.value) }
             self = .map(members)
+        }
+    }
+
+    /// The document without its secrets, for the cache file; nil if all of it is secret.
+    func json(without secrets: SecretNames, at name: String) -> JSON? {
+        guard !secrets.cover(name) else { return nil }
+        switch self {
+        case .text(let text): return .string(text)
+        case .list(let texts): return .array(texts.map(JSON.string))
+        case .mixedList: return nil
+        case .map(let members):
+            return .object(
+                members.sorted { $0.key < $1.key }.compactMap { member, document in
+                    document.json(without: secrets, at: "\(name).\(member)").map { (member, $0) }
+                })
         }
     }
 }

@@ -6,6 +6,8 @@ package struct DocumentError: Error, Equatable, Sendable, CustomStringConvertibl
     package let line: Int
     /// The cause and the remedy.
     package let reason: String
+    /// Whether naming the file's encoding may help.
+    package internal(set) var isAboutEncoding: Bool = false
 
     package init(line: Int, _ reason: String) {
         self.line = line

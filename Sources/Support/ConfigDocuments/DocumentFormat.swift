@@ -1,6 +1,6 @@
 /// The syntax of a configuration file.
 package enum DocumentFormat: String, Sendable, CaseIterable {
-    case json, yaml, properties, env
+    case json, yaml, properties, env, toml
 
     /// Infers the format from the last component of a key or path, such as `application.yml`,
     /// `.env` or `.env.production`.

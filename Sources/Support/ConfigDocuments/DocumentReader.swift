@@ -1,7 +1,7 @@
 import JSONCoding
 import YAMLParsing
 
-/// Reads configuration files for `kvctl watch`, `KVConfiguration` and validation rules.
+/// Reads configuration files for kvctl, `KVConfiguration` and validation rules.
 ///
 /// A file reads the same with or without a byte-order mark, and with any line ending. Every error
 /// names a line.
@@ -9,26 +9,53 @@ package enum DocumentReader {
     /// The nesting limit of lists and maps.
     package static let maxDepth: Int = 100
 
-    /// Reads a file of settings. The result is a map, which is empty for an empty file.
-    package static func read(_ bytes: [UInt8], as format: DocumentFormat) throws(DocumentError)
-        -> DocumentNode
-    {
-        let text = try DocumentText.decode(bytes)
+    /// Reads a file of settings. The content of each section is a map.
+    ///
+    /// - Parameters:
+    ///   - bytes: the file's content.
+    ///   - format: its syntax.
+    ///   - name: its name without a directory, which can select the dialect of Spring or .NET.
+    ///   - encoding: the encoding to use if the text is not UTF-8. For `.properties` the default is
+    ///     ISO-8859-1, as in Java.
+    package static func read(
+        _ bytes: [UInt8], as format: DocumentFormat, named name: String = "",
+        encoding: TextEncoding? = nil
+    ) throws(DocumentError) -> [DocumentSection] {
+        let text = try DocumentText.decode(
+            bytes, fallback: encoding ?? (format == .properties ? .latin1 : nil))
+        let convention: FileFamily.Convention = FileFamily.convention(of: name)
         switch format {
-        case .properties: return DocumentNode(members: try PropertiesParser.parse(text), line: 1)
+        case .properties:
+            return try propertiesSections(text).map { (members) throws(DocumentError) in
+                try DocumentSection(DocumentNode(members: members, line: 1))
+            }
         case .env:
             let members = try DotenvParser.parse(text, undefinedVariables: .reject)
-            return DocumentNode(members: members, line: 1)
-        case .json: return try map(json(text))
+            return [try DocumentSection(DocumentNode(members: members, line: 1))]
+        case .toml: return [try DocumentSection(TOMLReader.parse(text))]
+        case .json:
+            let root = try json(convention == .dotnet ? JSONComments.blanked(text) : text)
+            return [try DocumentSection(map(root))]
         case .yaml:
-            let documents = try yamlDocuments(decoded: text)
-            guard documents.count < 2 else {
+            let sections = try yamlDocuments(decoded: text).map { (root) throws(DocumentError) in
+                try DocumentSection(map(root))
+            }
+            // Merging other streams, such as Kubernetes manifests, would make no sense.
+            guard
+                sections.count < 2 || convention == .spring
+                    || sections.contains(where: { $0.condition != nil })
+            else {
                 throw DocumentError(
-                    line: documents[1].line,
+                    line: sections[1].content.line,
                     "a second YAML document begins here; store each document under its own key")
             }
-            return try documents.first.map(map) ?? DocumentNode(members: [], line: 1)
+            return sections
         }
+    }
+
+    /// Reads a TOML file.
+    package static func toml(_ bytes: [UInt8]) throws(DocumentError) -> DocumentNode {
+        try TOMLReader.parse(DocumentText.decode(bytes))
     }
 
     /// The documents of a YAML stream with aliases resolved, without the empty ones that a leading
@@ -37,9 +64,11 @@ package enum DocumentReader {
         try yamlDocuments(decoded: DocumentText.decode(bytes))
     }
 
-    /// Checks the syntax of a `.properties` file, and that it sets no name twice.
+    /// Checks the syntax of a `.properties` file, and that no section sets a name twice.
     package static func checkProperties(_ bytes: [UInt8]) throws(DocumentError) {
-        try requireUniqueNames(PropertiesParser.parse(DocumentText.decode(bytes)))
+        for members in try propertiesSections(DocumentText.decode(bytes, fallback: .latin1)) {
+            try requireUniqueNames(members)
+        }
     }
 
     /// Checks the syntax of a `.env` file, and that it sets no name twice. It may refer to
@@ -47,6 +76,24 @@ package enum DocumentReader {
     package static func checkDotenv(_ bytes: [UInt8]) throws(DocumentError) {
         try requireUniqueNames(
             DotenvParser.parse(DocumentText.decode(bytes), undefinedVariables: .allow))
+    }
+
+    /// Spring ignores a `#---` next to a comment. Here it still counts if a condition follows, so
+    /// that the settings of two profiles never mix.
+    private static func propertiesSections(_ text: [UInt8]) throws(DocumentError)
+        -> [[DocumentNode.Member]]
+    {
+        var sections: [[DocumentNode.Member]] = []
+        for part in try PropertiesParser.parse(text) where !part.members.isEmpty {
+            if part.isNextToComment, !sections.isEmpty,
+                try DocumentSection(DocumentNode(members: part.members, line: 1)).condition == nil
+            {
+                sections[sections.count - 1] += part.members
+            } else {
+                sections.append(part.members)
+            }
+        }
+        return sections
     }
 
     private static func requireUniqueNames(_ members: [DocumentNode.Member]) throws(DocumentError) {

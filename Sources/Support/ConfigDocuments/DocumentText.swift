@@ -3,11 +3,17 @@ import TextDecoding
 /// Normalizes the encodings and line endings in which editors save files.
 package enum DocumentText {
     /// Returns UTF-8 with LF line endings and without a byte-order mark. Accepts UTF-8 and, with a
-    /// byte-order mark, UTF-16.
-    package static func decode(_ bytes: [UInt8]) throws(DocumentError) -> [UInt8] {
+    /// byte-order mark, UTF-16. Other text is converted from `fallback`.
+    package static func decode(_ bytes: [UInt8], fallback: TextEncoding? = nil)
+        throws(DocumentError) -> [UInt8]
+    {
         var text = bytes
         if bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) {
             text = try fromUTF16(bytes)
+        } else if let fallback, !bytes.starts(with: [0xef, 0xbb, 0xbf]),
+            bytes.contains(0) || String(validating: bytes, as: UTF8.self) == nil
+        {
+            text = try fallback.decode(bytes)
         }
         if text.starts(with: [0xef, 0xbb, 0xbf]) { text.removeFirst(3) }
         text = withLineFeeds(text)
@@ -21,7 +27,9 @@ package enum DocumentText {
     }
 
     private static func notUTF8(line: Int) -> DocumentError {
-        DocumentError(line: line, "the text is not UTF-8; save the file as UTF-8")
+        var error = DocumentError(line: line, "the text is not UTF-8; save the file as UTF-8")
+        error.isAboutEncoding = true
+        return error
     }
 
     private static func withLineFeeds(_ text: [UInt8]) -> [UInt8] {

@@ -74,7 +74,7 @@ struct DirectoryWriter {
     }
 
     /// The file system may ignore case.
-    private static func isVersionControl(_ name: [UInt8]) -> Bool {
+    static func isVersionControl(_ name: [UInt8]) -> Bool {
         FileTree.versionControlNames.contains(name.map { 0x41...0x5a ~= $0 ? $0 | 0x20 : $0 })
     }
 

@@ -36,6 +36,9 @@ enum ArgumentRewriting {
                 break
             }
         }
+        // The parser allows only one list of operands, and drops the first `--`. `run` has two
+        // lists, so it gets a second one as their boundary.
+        if own.dropFirst(position).first == "run", end < arguments.endIndex { moved.append("--") }
         return own[position...] + moved + arguments[end...]
     }
 

@@ -7,9 +7,9 @@ struct LockCommand: AsyncParsableCommand {
         commandName: "lock", abstract: "Hold a lock while a command runs.",
         discussion: """
             Acquires the lock in FIFO order and starts the command. The lock is released when the \
-            command exits, or within --ttl if kvctl is killed. If the lock is lost because no \
-            server was reachable in time, the command receives TERM. Exits with the command's \
-            exit code.
+            command exits, or within --ttl if kvctl is killed. If the lock is lost, the command \
+            receives TERM, and after --grace it is killed with all its child processes. Exits \
+            with the command's exit code, or with 1 after a loss.
 
             Without a command, prints the lock's key and holds the lock until a signal arrives.
 
@@ -18,11 +18,10 @@ struct LockCommand: AsyncParsableCommand {
             continue after losing the lock.
 
               kvctl lock backups/nightly -- ./backup.sh
+              kvctl lock backups/nightly --timeout 0 -- ./backup.sh
             """)
 
-    @Option(help: "Lease TTL, such as 30s: the time until the lock is released if kvctl is killed.")
-    var ttl: LeaseTTL = .standard
-
+    @OptionGroup var options: LockOptions
     @OptionGroup var globals: GlobalOptions
 
     @Argument(help: "The lock's name.")
@@ -31,14 +30,9 @@ struct LockCommand: AsyncParsableCommand {
     @Argument(parsing: .remaining, help: "The command and its arguments.")
     var command: [String] = []
 
-    func validate() throws {
-        if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
-    }
-
     func run() async throws {
         try await LockHolder(
-            globals: globals, name: name.rawBytes, value: [], ttlSeconds: ttl.seconds,
-            command: command
+            globals: globals, options: options, name: name, value: [], command: command
         ).run()
     }
 }
@@ -61,10 +55,7 @@ struct ElectCommand: AsyncParsableCommand {
     @Flag(name: .shortAndLong, help: "Observe the election without campaigning.")
     var listen = false
 
-    @Option(
-        help: "Lease TTL, such as 30s: the time until leadership is released if kvctl is killed.")
-    var ttl: LeaseTTL = .standard
-
+    @OptionGroup var options: LockOptions
     @OptionGroup var globals: GlobalOptions
 
     @Argument(help: "The election's name.")
@@ -77,7 +68,6 @@ struct ElectCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
         if listen, proposal != nil || !command.isEmpty {
             throw ValidationError(
                 "--listen cannot be combined with a proposal or a command")
@@ -91,11 +81,13 @@ struct ElectCommand: AsyncParsableCommand {
     func run() async throws {
         guard listen else {
             return try await LockHolder(
-                globals: globals, name: name.rawBytes, value: (proposal ?? "").rawBytes,
-                ttlSeconds: ttl.seconds, command: command
+                globals: globals, options: options, name: name, value: (proposal ?? "").rawBytes,
+                command: command
             ).run()
         }
-        try await globals.makeClient().followLeader(of: name.rawBytes) { leader in
+        let client: KVClient = try globals.makeClient()
+        Task { await LockHolder.noteTwin(of: name, client) }
+        try await client.followLeader(of: name.rawBytes) { leader in
             guard let leader else { return Output.note("kvctl: the election has no leader") }
             var response = Etcd.RangeResponse()
             response.kvs = [leader]

@@ -1,100 +1,96 @@
+import ArgumentParser
 import ClientCommand
-import Glibc
 import KVClient
 import Settings
+import Synchronization
+
+/// The options that `kvctl lock` and `kvctl elect` share.
+struct LockOptions: ParsableArguments {
+    @Option(help: "Lease TTL, such as 30s: the time until the next holder follows a killed kvctl.")
+    var ttl: LeaseTTL = .standard
+
+    @Option(
+        help: "Exit with 4 if another client is still the holder after this long. 0 tries once.")
+    var timeout: DurationArgument?
+
+    @Option(help: "After a loss, the time between TERM and KILL for the command.")
+    var grace: DurationArgument = DurationArgument(.seconds(5))
+
+    func validate() throws {
+        if ttl.seconds <= 0 { throw ValidationError("--ttl must be positive") }
+    }
+}
 
 /// Holds a lock or leadership for `kvctl lock` and `kvctl elect`, while a command runs or until a
 /// signal arrives.
 struct LockHolder {
     let globals: GlobalOptions
-    let name: [UInt8]
+    let options: LockOptions
+    let name: String
     let value: [UInt8]
-    let ttlSeconds: Int64
     let command: [String]
 
     /// Runs the command, and exits with its exit code.
     func run() async throws {
-        let client = try globals.makeClient()
-        let current = CurrentChild()
-        let idling = IdleWait()
-        let holding = Task {
-            try await client.withLock(name, value: value, ttlSeconds: ttlSeconds) { lock in
-                try await work(client, lock, current, idling)
+        let client: KVClient = try globals.makeClient()
+        let hint = Task { await Self.noteTwin(of: name, client) }
+        defer { hint.cancel() }
+        try await Supervisor.supervise { supervisor in
+            let isIdle = Atomic<Bool>(false)
+            do {
+                return try await client.withLock(
+                    name.rawBytes, value: value, ttlSeconds: options.ttl.seconds,
+                    timeout: options.timeout?.duration
+                ) { lock in
+                    guard command.isEmpty else { return try await runCommand(lock, supervisor) }
+                    let pair = try await client.range(.keys(.key(lock.key)))
+                    isIdle.store(true, ordering: .relaxed)
+                    Output.write(globals.printer.get(pair))
+                    while true { try await Task.sleep(for: .seconds(86_400)) }
+                }
+            } catch let error as LockLostError {
+                throw CommandFailure("\(error)")
+            } catch let error as LockTimeoutError {
+                throw CommandFailure(
+                    "\(name.shellQuoted) is held by \(String(rawBytes: error.holder).shellQuoted)",
+                    status: ExitStatus.timedOut)
+            } catch {
+                // Without a command, a signal is the regular way to release the lock.
+                guard Task.isCancelled, isIdle.load(ordering: .relaxed) else { throw error }
+                return ExitStatus.success
             }
         }
-        let signals = CaughtSignals()
-        let forwarder = Task {
-            for await signal in signals.arrivals {
-                await current.forward(signal)
-                // A running command has received the signal. The lock is released when it exits.
-                guard signal.requestsTermination, await !current.isRunning else { continue }
-                if await !idling.end() { holding.cancel() }
-            }
-        }
-        defer { forwarder.cancel() }
-        let status: Int32
-        do {
-            status = try await holding.value
-        } catch let error as LockLostError {
-            throw CommandFailure("\(error)")
-        } catch {
-            if let number = await current.endSignal {
-                throw CommandFailure("", status: 128 + number)
-            }
-            throw error
-        }
-        if status != 0 { throw CommandFailure("", status: status) }
     }
 
-    private func work(
-        _ client: KVClient, _ lock: LockHandle, _ current: CurrentChild, _ idling: IdleWait
-    ) async throws -> Int32 {
-        guard !command.isEmpty else {
-            Output.write(globals.printer.get(try await client.range(.keys(.key(lock.key)))))
-            await idling.wait()
-            return 0
-        }
-        let command = command
-        let environment = [
+    /// A leading slash makes it another lock, which excludes nobody who holds this one.
+    static func noteTwin(of name: String, _ client: KVClient) async {
+        guard let twin = SlashHint.twin(of: name.rawBytes),
+            (try? await client.leader(of: twin))?.lease ?? 0 != 0
+        else { return }
+        SlashHint.note(
+            "\(String(rawBytes: twin).shellQuoted) is held, and is not the same as "
+                + "\(name.shellQuoted); did you mean that name?")
+    }
+
+    private func runCommand(_ lock: LockHandle, _ supervisor: Supervisor) async throws -> Int32 {
+        let environment: [String: String] = [
             "ETCD_LOCK_KEY": String(decoding: lock.key, as: UTF8.self),
             "ETCD_LOCK_REV": "\(lock.fencingToken)",
         ]
-        let start = { @Sendable () throws(CommandFailure) in
-            try ChildProcess.startGuarded(command, environment: environment)
+        let exit = try await supervisor.start { () throws(CommandFailure) in
+            try ChildProcess.startGuarded(
+                command, environment: environment, grace: options.grace.duration)
         }
-        guard let child = try await current.start(start) else { throw CancellationError() }
-        let status = await withTaskCancellationHandler {
-            await child.wait()
+        // While the command runs, only the loss of the lock cancels this task.
+        return await withTaskCancellationHandler {
+            await exit.value
         } onCancel: {
-            // Stop the command, because another client may acquire the lock at any time.
-            child.signal(SIGTERM)
+            Task {
+                guard await supervisor.stop() else { return }
+                Output.printError(
+                    "\(name.shellQuoted) was lost; the command receives TERM now, and KILL in "
+                        + "\(options.grace)")
+            }
         }
-        await current.ended()
-        return status
-    }
-}
-
-/// Waits for a termination signal when there is no command. That exit is a success.
-private actor IdleWait {
-    private var waiter: CheckedContinuation<Void, Never>?
-    private var isOver = false
-
-    /// Returns when `end` is called, or the task is cancelled.
-    func wait() async {
-        guard !isOver else { return }
-        await withTaskCancellationHandler {
-            await withCheckedContinuation { waiter = $0 }
-        } onCancel: {
-            Task { await end() }
-        }
-    }
-
-    /// Ends the wait. Returns false if no task was waiting.
-    @discardableResult
-    func end() -> Bool {
-        isOver = true
-        defer { waiter = nil }
-        waiter?.resume()
-        return waiter != nil
     }
 }

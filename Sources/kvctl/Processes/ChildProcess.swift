@@ -7,6 +7,8 @@ import Settings
 /// A command that kvctl has started.
 struct ChildProcess: Sendable {
     let pid: pid_t
+    /// For a guarded command, the descriptor by which the guard detects kvctl's exit.
+    private var lifeDescriptor: Int32?
 
     /// The source of a command's stdin.
     enum Input {
@@ -68,19 +70,25 @@ struct ChildProcess: Sendable {
 
     /// Starts a command that must not outlive kvctl, and whose children must not outlive it; see
     /// `CGuard`. The returned process is the guard, which forwards signals and the exit code.
+    ///
+    /// - Parameter grace: the time from TERM to KILL when the command is stopped; nil for no KILL.
     static func startGuarded(
-        _ command: [String], environment: [String: String?] = [:]
+        _ command: [String], environment: [String: String?] = [:], grace: Duration? = nil
     ) throws(CommandFailure) -> ChildProcess {
         let arguments = CStrings(command.map(\.rawBytes))
         let variables = CStrings(merged(environment))
+        var life: Int32 = -1
         let pid = martlet_start_guarded(
-            arguments.pointers, variables.pointers, defaults, Int32(defaults.count))
+            arguments.pointers, variables.pointers, defaults, Int32(defaults.count),
+            grace.map { Int64($0 / .nanoseconds(1)) } ?? -1, &life)
         guard pid > 0 else { throw failure(command, -pid) }
-        return ChildProcess(pid: pid)
+        return ChildProcess(pid: pid, lifeDescriptor: life)
     }
 
     private static func failure(_ command: [String], _ error: Int32) -> CommandFailure {
-        CommandFailure("cannot start \(command[0]): \(String(cString: strerror(error)))")
+        CommandFailure(
+            "cannot start \(command[0]): \(String(cString: strerror(error)))"
+                + (error == E2BIG ? "; the arguments and variables are too large together" : ""))
     }
 
     /// Waits for the command to exit.
@@ -91,6 +99,7 @@ struct ChildProcess: Sendable {
             DispatchQueue.global().async {
                 var status: Int32 = 0
                 while waitpid(pid, &status, 0) < 0, errno == EINTR {}
+                if let lifeDescriptor { close(lifeDescriptor) }
                 let signal = status & 0x7f
                 continuation.resume(returning: signal == 0 ? status >> 8 & 0xff : 128 + signal)
             }
@@ -99,6 +108,18 @@ struct ChildProcess: Sendable {
 
     func signal(_ number: Int32) {
         kill(pid, number)
+    }
+
+    /// Sends TERM to a guarded command, and KILL after its grace period.
+    func stop() {
+        precondition(lifeDescriptor != nil, "only a guarded command can be stopped")
+        martlet_guard_stop(pid)
+    }
+
+    /// Sends a signal to a guarded command, without treating it as a request to terminate.
+    func notify(_ number: Int32) {
+        precondition(lifeDescriptor != nil, "only a guarded command can be notified")
+        martlet_guard_send(pid, number)
     }
 
     /// Creates an unlinked temporary file. Unlike a pipe, it cannot block kvctl or raise SIGPIPE if

@@ -36,7 +36,6 @@ struct RolloutWait {
     }
 
     private static let pollInterval: Duration = .milliseconds(500)
-    private static let timedOutStatus: Int32 = 4
 
     private let rollouts: Rollouts
     private let limit: DurationArgument
@@ -100,7 +99,7 @@ struct RolloutWait {
         case .timedOut:
             throw CommandFailure(
                 "timed out after \(limit): \(progress.summary). The rollout continues; see kvctl "
-                    + "rollout status \(prefix)", status: Self.timedOutStatus)
+                    + "rollout status \(prefix)", status: ExitStatus.timedOut)
         }
     }
 }

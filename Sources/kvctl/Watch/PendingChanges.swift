@@ -66,6 +66,8 @@ actor ChangeQueue {
     private var producer: CheckedContinuation<Void, Never>?
     private var failure: KVClientError?
 
+    var isEmpty: Bool { pending.isEmpty }
+
     func enqueue(_ events: [Etcd.Event]) async {
         while pending.isFull {
             await withCheckedContinuation { producer = $0 }

@@ -1,13 +1,12 @@
 import ArgumentParser
 import ClientCommand
-import ConfigDocuments
 import KVClient
 
 /// `kvctl watch`.
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Stream changes, keep a file up to date, or run a command on every change.",
+        abstract: "Stream changes, keep files up to date, or run a command on every change.",
         discussion: """
             Resumes without missing events after a connection or server failure.
 
@@ -15,13 +14,17 @@ struct WatchCommand: AsyncParsableCommand {
             changes it, never concurrently. It receives the events as JSON lines on stdin, and \
             the last event in ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY, ETCD_WATCH_VALUE (for text \
             up to 64 KiB) and ETCD_WATCH_REVISION. If it fails, kvctl reports the failure and \
-            redelivers the events with the next change.
+            redelivers the events with the next change. For a program that keeps running, use \
+            `kvctl run`.
 
             --env and --json write the current values to a file before the command runs. The key \
             "config/db/host" becomes the variable DB_HOST, or the JSON property "db/host". With \
             --expand, a key named like application.yaml, app.json, app.properties or .env \
             contributes its settings instead: server.port becomes SERVER_PORT. If a document is \
             invalid, the file keeps its content and the command does not run.
+
+            --dir keeps a directory equal to the prefix, with one file per key. All files change \
+            together, and files that kvctl did not write are left alone.
 
             With --as, the watch receives the values of rollouts that target NAME. It reports the \
             last revision for which the command succeeded, and any failure. The command can write \
@@ -31,7 +34,7 @@ struct WatchCommand: AsyncParsableCommand {
               kvctl watch config/ --prefix
               kvctl watch config/ --prefix --debounce 200ms -- systemctl reload web
               kvctl watch config/ --prefix --env /run/web.env -- systemctl restart web
-              kvctl watch config/ --prefix --as web-1,region=eu -- ./reload.sh
+              kvctl watch config/ --prefix --dir ./live --as web-1,region=eu -- ./reload.sh
               kvctl watch flag -- sh -c 'echo "flag is $ETCD_WATCH_VALUE"'
             """)
 
@@ -49,32 +52,7 @@ struct WatchCommand: AsyncParsableCommand {
     @Flag(inversion: .prefixedNo, help: "Whether to run the command for the current state first.")
     var initial = true
 
-    @Option(
-        help: ArgumentHelp(
-            "Keep this file up to date with the values as environment variables.", valueName: "file"
-        ),
-        completion: .file())
-    var env: String?
-
-    @Option(
-        help: ArgumentHelp(
-            "Keep this file up to date with the values as a JSON object of strings.",
-            valueName: "file"),
-        completion: .file())
-    var json: String?
-
-    @Flag(help: "Expand YAML, JSON, .properties and .env documents into their settings.")
-    var expand: Bool = false
-
-    @Option(help: "With --expand, the format of keys without a known file extension.")
-    var format: DocumentFormat?
-
-    @Option(
-        name: .customLong("as"),
-        help: ArgumentHelp(
-            "Subscribe to rollouts with this name and these labels.",
-            valueName: "name[,label=value…]"))
-    var subscriber: String?
+    @OptionGroup var delivery: DeliveryOptions
 
     @Option(help: "Wait this long after a change, and merge further changes into one run.")
     var debounce: DurationArgument?
@@ -88,38 +66,42 @@ struct WatchCommand: AsyncParsableCommand {
     var command: [String] = []
 
     func validate() throws {
-        if subscriber != nil, rev != 0 || prevKv || progressNotify {
+        if delivery.subscriber != nil, rev != 0 || prevKv || progressNotify {
             throw ValidationError(
                 "--as starts from the current state; omit --rev, --prev-kv and --progress-notify"
             )
         }
-        if expand && files.isEmpty { throw ValidationError("--expand requires --env or --json") }
-        if format != nil && !expand { throw ValidationError("--format requires --expand") }
+        if delivery.expand, delivery.env == nil, delivery.json == nil {
+            throw ValidationError("--expand requires --env or --json")
+        }
+        if delivery.dir != nil, range.key.isEmpty || !range.prefix && !range.isSingleKey {
+            throw ValidationError("--dir requires a prefix, such as config/")
+        }
         if command.isEmpty,
-            !initial || (onError != .retry && !expand) || (debounce != nil && files.isEmpty)
+            !initial || (onError != .retry && !delivery.expand && delivery.dir == nil)
+                || (debounce != nil && !delivery.hasFiles)
         {
             throw ValidationError(
                 "--debounce, --no-initial and --on-error require a command after --")
         }
-        if !files.isEmpty, rev != 0 || !initial {
+        if delivery.hasFiles, rev != 0 || !initial {
             throw ValidationError(
-                "--env and --json start from the current state; omit "
+                "--env, --json and --dir start from the current state; omit "
                     + (rev != 0 ? "--rev" : "--no-initial"))
         }
     }
 
-    private var files: [SyncedFile] {
-        let prefix = range.prefix ? range.key.rawBytes : []
-        let expansion =
-            expand
-            ? SyncedFile.Expansion(watchedKey: range.key.rawBytes, defaultFormat: format) : nil
-        return [(env, SyncedFile.Format.variables), (json, .json)].compactMap { path, format in
-            path.map { SyncedFile($0, format, prefix: prefix, expansion: expansion) }
-        }
+    /// The values before the first event. `--dir` implies that the key is a directory.
+    private var emptyValues: PrefixValues {
+        let key: [UInt8] = range.key.rawBytes
+        if delivery.dir != nil { return PrefixValues(prefix: DirectoryPrefix(key).bytes) }
+        return range.prefix ? PrefixValues(prefix: key) : PrefixValues(rangeFrom: key)
     }
 
+    private var keys: KeyRange { delivery.dir == nil ? range.range : .prefix(emptyValues.prefix) }
+
     private var options: WatchOptions {
-        var options = WatchOptions(range.range)
+        var options = WatchOptions(keys)
         options.startRevision = rev
         options.previousValues = prevKv
         options.progressNotifications = progressNotify
@@ -128,23 +110,39 @@ struct WatchCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
-        let reader = try subscriber.map { try WatchSubscriber($0, client, of: range) }
+        let reader: Subscription? = try delivery.subscriber.map {
+            try Subscription($0, client, to: keys, named: range.key)
+        }
         // The hint must not delay the start of the watch.
-        let hint = Task { [range] in await range.noteNoMatch(client) }
+        let hint = Task { if !delivery.hasFiles { await range.noteNoMatch(client) } }
         defer { hint.cancel() }
-        guard command.isEmpty, files.isEmpty else {
+        guard command.isEmpty, !delivery.hasFiles else {
             let runner = WatchRunner(
-                client: client, options: options, subscriber: reader, files: files,
-                command: command,
-                runsInitially: initial, debounce: debounce?.duration, onFailure: onError)
-            let status = try await runner.run()
-            throw CommandFailure("", status: status)
+                client: client, options: options, subscriber: reader,
+                delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,
+                command: command, runsInitially: initial, debounce: debounce?.duration,
+                onFailure: onError, checkEmptyStart: { try await checkEmptyStart(client) })
+            return try await Supervisor.supervise(runner.run)
         }
         guard let reader else { return try await show(client.watch(options)) }
         try await show(reader)
     }
 
-    private func show(_ instance: WatchSubscriber) async throws {
+    /// Keeps a slip from emptying the files and restarting the application.
+    private func checkEmptyStart(_ client: KVClient) async throws {
+        let hints = SlashHint(client)
+        let slip: String?
+        if delivery.dir != nil {
+            slip = await hints.hint(forPrefix: emptyValues.prefix)
+        } else if range.isSingleKey {
+            slip = await hints.hint(forKey: range.key.rawBytes, directoryAdvice: "add --prefix")
+        } else {
+            return await range.noteNoMatch(client)
+        }
+        if let slip { throw CommandFailure.usage(slip) }
+    }
+
+    private func show(_ instance: Subscription) async throws {
         try await instance.follow { batch in
             if !batch.events.isEmpty {
                 Output.write(globals.printer.watch(batch.events, revision: batch.revision))
@@ -192,5 +190,3 @@ struct WatchCommand: AsyncParsableCommand {
 }
 
 extension WatchRunner.FailurePolicy: ExpressibleByArgument {}
-
-extension DocumentFormat: ExpressibleByArgument {}

@@ -12,41 +12,42 @@ struct WatchRunner {
         case stop
     }
 
+    /// A reload command rarely takes longer.
+    fileprivate static let longRun: Duration = .seconds(10)
+
     let client: KVClient
     let options: WatchOptions
     /// The rollout subscriber, with `--as`.
-    let subscriber: WatchSubscriber?
+    let subscriber: Subscription?
     /// The files to write before each run of the command.
-    let files: [SyncedFile]
+    let delivery: DeliveryOptions?
+    let emptyValues: PrefixValues
     /// Empty if there is no command.
     let command: [String]
     let runsInitially: Bool
     let debounce: Duration?
     let onFailure: FailurePolicy
+    /// Called before files are first written without any keys. It throws to prevent that.
+    let checkEmptyStart: @Sendable () async throws -> Void
 
     /// Runs until a termination signal arrives, the server rejects the watch, or the command fails
     /// under the policy `stop`.
     ///
     /// - Returns: the exit code.
-    func run() async throws -> Int32 {
-        let signals = CaughtSignals()
+    @Sendable
+    func run(_ supervisor: Supervisor) async throws -> Int32 {
         let queue = ChangeQueue()
         let follower = Task { await follow(into: queue) }
         defer { follower.cancel() }
-        let current = CurrentChild()
-        let runner = Task { try await runCommands(from: queue, current) }
-        let ending = Task {
-            for await signal in signals.arrivals {
-                await current.forward(signal)
-                guard signal.requestsTermination else { continue }
-                runner.cancel()
-                await queue.fail(.init(.cancelled, cause: "terminated by signal \(signal.number)"))
-            }
+        let runner = Task { try await runCommands(from: queue, supervisor) }
+        let result = await withTaskCancellationHandler {
+            await runner.result
+        } onCancel: {
+            runner.cancel()
+            Task { await queue.fail(.init(.cancelled, cause: "terminated by a signal")) }
         }
-        defer { ending.cancel() }
-        let result = await runner.result
-        await subscriber?.end()
-        if let number = await current.endSignal { return 128 + number }
+        await Task { await subscriber?.end() }.value
+        if let number = await supervisor.endSignal { return 128 + number }
         return try result.get()
     }
 
@@ -104,9 +105,10 @@ struct WatchRunner {
 
     // MARK: Running
 
-    private func runCommands(from queue: ChangeQueue, _ current: CurrentChild) async throws -> Int32
+    private func runCommands(from queue: ChangeQueue, _ supervisor: Supervisor) async throws
+        -> Int32
     {
-        var files = files
+        var files: Files? = delivery.map { Files(delivery: Delivery($0), values: emptyValues) }
         // Without a command, merge pending changes, because only a file's latest content matters.
         let debounce = command.isEmpty ? debounce ?? .zero : debounce
         while true {
@@ -131,12 +133,13 @@ struct WatchRunner {
                     command, input: .bytes(batch.events.flatMap(Printer.commandLine)),
                     environment: variables, reason: reason)
             }
-            let started = try await reportingFailure(at: batch.revision) {
-                try await current.start(start)
+            let exit = try await reportingFailure(at: batch.revision) {
+                try await supervisor.start(start)
             }
-            guard let child = started else { return ExitStatus.failure }
-            let status = await child.wait()
-            await current.ended()
+            let reminder = Task { try await noteWaitingChanges(in: queue) }
+            let status: Int32 = await exit.value
+            reminder.cancel()
+            guard await supervisor.endSignal == nil else { return status }
             guard status != 0 else {
                 await subscriber?.reportApplied(batch.revision)
                 continue
@@ -154,25 +157,42 @@ struct WatchRunner {
 }
 
 extension WatchRunner {
-    /// Writes the files. If the values cannot be expanded, changes no file and returns false, or
+    /// The files, and the values in them.
+    fileprivate struct Files {
+        var delivery: Delivery
+        var values: PrefixValues
+        var isWritten: Bool = false
+    }
+
+    /// Writes the files. If the values cannot be delivered, changes no file and returns false, or
     /// throws if there is no earlier valid version.
-    fileprivate func update(_ files: inout [SyncedFile], with batch: ChangeBatch) async throws
-        -> Bool
-    {
-        for index in files.indices { files[index].apply(batch.events) }
-        let contents: [SyncedFile.Content]
+    fileprivate func update(_ outputs: inout Files?, with batch: ChangeBatch) async throws -> Bool {
+        guard var files = outputs.take() else { return true }
+        defer { outputs = files }
+        files.values.apply(batch.events)
+        if !files.isWritten, batch.events.isEmpty { try await checkEmptyStart() }
+        let content: Delivery.Content
         do throws(CommandFailure) {
-            contents = try files.map { (file) throws(CommandFailure) in try file.content() }
+            content = try files.delivery.render([files.values])
+            try files.delivery.writeDirectory(content)
         } catch {
             await subscriber?.reportFailure(error.text, at: batch.revision)
-            guard onFailure == .retry, files.allSatisfy(\.isWritten) else { throw error }
+            guard onFailure == .retry, files.isWritten else { throw error }
             Output.printError("\(error.text); keeping the previous values")
             return false
         }
-        try await reportingFailure(at: batch.revision) {
-            for index in files.indices { try files[index].write(contents[index]) }
-        }
+        try await reportingFailure(at: batch.revision) { try files.delivery.writeFiles(content) }
+        files.isWritten = true
         return true
+    }
+
+    /// Explains the delay if changes wait for a command that seems to run for ever.
+    fileprivate func noteWaitingChanges(in queue: ChangeQueue) async throws {
+        try await Task.sleep(for: Self.longRun)
+        while await queue.isEmpty { try await Task.sleep(for: .seconds(1)) }
+        Output.printError(
+            "changes are waiting until \(command[0]) exits; to restart a program that keeps "
+                + "running, use kvctl run")
     }
 
     /// Runs work whose failure ends the watch, and first reports that failure to the cluster.
@@ -181,6 +201,8 @@ extension WatchRunner {
     ) async throws -> Value {
         do {
             return try await work()
+        } catch let error as CancellationError {
+            throw error
         } catch {
             await subscriber?.reportFailure(
                 (error as? CommandFailure)?.text ?? "\(error)", at: revision)

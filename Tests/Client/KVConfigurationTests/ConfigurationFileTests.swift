@@ -1,3 +1,4 @@
+import ConfigDocuments
 import Configuration
 import Testing
 
@@ -14,13 +15,14 @@ import Testing
             "app.properties",
             "db.maxSize=5\ndb.password=p\ndb.note=\\ a\\\\$é\"\nhosts[0]=a\nhosts[1]=b"
         ),
+        ("app.toml", "hosts = ['a', 'b']\n[db]\nmaxSize = 5\npassword = 'p'\nnote = ' a\\$é\"'"),
         (".env", "DB_MAX_SIZE=5\nDB_PASSWORD=p\nDB_NOTE=' a\\$é\"'\nHOSTS=a,b"),
     ]
 
-    private func empty(secrets: [String] = []) -> StoredConfiguration {
+    private func empty(secrets: [String] = [], profiles: [String] = []) -> StoredConfiguration {
         StoredConfiguration(
             providerName: "test", prefix: "/app/", secrets: SecretNames(secrets),
-            expandsDocuments: true)
+            expansion: .init(selection: LayerSelection(profiles: profiles)))
     }
 
     @Test("every format supplies the same settings, also from the cache", arguments: files)
@@ -37,6 +39,45 @@ import Testing
             #expect(try configuration.content("shop.db.note") == .string(" a\\$é\""))
             #expect(
                 try configuration.content("shop.hosts", .stringArray) == .stringArray(["a", "b"]))
+        }
+    }
+
+    @Test(
+        "a profile overrides the base, also from the cache",
+        arguments: [
+            [
+                "application.yml": "port: 1\nhosts: [a, b]\nname: x",
+                "application-prod.properties": "port=2\nhosts[0]=c", "application-dev.yml": "{",
+            ],
+            [
+                "application.yml": """
+                port: 1\nhosts: [a, b]\nname: x\npassword: p
+                ---\nspring.config.activate.on-profile: prod\nport: 2\nhosts: [c]
+                ---\nspring.config.activate.on-profile: dev\nname: y
+                """
+            ],
+            [
+                "application.properties": """
+                port=1\nhosts[0]=a\nhosts[1]=b\nname=x\npassword=p
+                #---\nspring.config.activate.on-profile=prod\nport=2\nhosts[0]=c
+                #---\nspring.config.activate.on-profile=dev\nname=y
+                """
+            ],
+            [
+                ".env": "PORT=1\nHOSTS=a,b\nNAME=x", ".env.prod": "PORT=2\nHOSTS=c",
+                ".env.dev": "NAME=y",
+            ],
+        ])
+    func profiles(files: [String: String]) throws {
+        var live = empty(secrets: ["password"], profiles: ["prod", "typo"])
+        for (name, text) in files { _ = live.put(["/app/\(name)": text]) }
+        #expect(live.unknownProfiles == ["typo"])
+        var cached = empty(profiles: ["prod"])
+        _ = cached.replace(with: live.pairs(withSecrets: false))
+        for configuration in [live, cached] {
+            #expect(try configuration.content("port", .int) == .int(2))
+            #expect(try configuration.content("name") == .string("x"))
+            #expect(try configuration.content("hosts", .stringArray) == .stringArray(["c"]))
         }
     }
 

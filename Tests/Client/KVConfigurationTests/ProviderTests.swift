@@ -1,4 +1,5 @@
 import Configuration
+import FileAccess
 import Foundation
 import KVClient
 import Testing
@@ -80,7 +81,7 @@ import Testing
             toFile: copy.path, atomically: false, encoding: .utf8)
         #expect(copy.read()?.count == 3)
 
-        #expect(throws: ConfigurationCache.Fault.self) {
+        #expect(throws: FileError.self) {
             try ConfigurationCache(path: copy.path + "/x").write(pairs)
         }
     }

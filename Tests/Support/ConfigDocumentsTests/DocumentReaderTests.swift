@@ -4,7 +4,9 @@ import Testing
 @Suite("Configuration documents")
 struct DocumentReaderTests {
     private func settings(_ bytes: [UInt8], _ format: DocumentFormat) throws -> [String] {
-        try DocumentReader.read(bytes, as: format).settings().map { "\($0.name)=\($0.value)" }
+        try DocumentReader.read(bytes, as: format).flatMap { $0.content.settings() }.map {
+            "\($0.name)=\($0.value)"
+        }
     }
 
     private func settings(_ text: String, _ format: DocumentFormat) throws -> [String] {
@@ -45,11 +47,45 @@ struct DocumentReaderTests {
         }
     }
 
-    @Test("Latin-1 is an error that names the line", arguments: DocumentFormat.allCases)
-    func latin1(format: DocumentFormat) {
-        #expect(throws: DocumentError(line: 2, "the text is not UTF-8; save the file as UTF-8")) {
-            try DocumentReader.read(Array("\r\na=".utf8) + [0xfc], as: format)
+    @Test(
+        "Latin-1 is an error that names the line, except in .properties",
+        arguments: DocumentFormat.allCases)
+    func latin1(format: DocumentFormat) throws {
+        let bytes = Array("\r\na=".utf8) + [0xfc]
+        guard format != .properties else { return #expect(try settings(bytes, format) == ["a=ü"]) }
+        let error = try #require(throws: DocumentError.self) { try settings(bytes, format) }
+        #expect(error.line == 2 && error.isAboutEncoding)
+    }
+
+    @Test(
+        "a named encoding applies to text that is not UTF-8",
+        arguments: [
+            ("GBK", [0xd6, 0xd0] as [UInt8], "中"), ("windows-1252", [0x80], "€"),
+            ("GBK", Array("中".utf8), "中"), ("ISO-8859-2", [0xb3], "ł"),
+        ])
+    func namedEncoding(name: String, value: [UInt8], expected: String) throws {
+        let encoding = try #require(TextEncoding(named: name))
+        let sections = try DocumentReader.read(
+            Array("a: ".utf8) + value, as: .yaml, encoding: encoding)
+        #expect(sections.first?.content.settings().map(\.value) == [expected])
+    }
+
+    @Test("an unknown encoding, and text that is not in the named one, are errors")
+    func wrongEncoding() throws {
+        for name in ["", "klingon", "GBK//IGNORE"] { #expect(TextEncoding(named: name) == nil) }
+        let error = #expect(throws: DocumentError.self) {
+            try DocumentReader.read(
+                Array("a=1\nb=".utf8) + [0xd6], as: .env, encoding: TextEncoding(named: "GBK"))
         }
+        #expect(error?.line == 2)
+    }
+
+    @Test("appsettings.json may have comments and trailing commas")
+    func appSettings() throws {
+        let text = #"{"a": "x//y\"/*,]", // one\#n /* two */ "b": [1, /**/ ],\#n}"#
+        let sections = try DocumentReader.read(
+            Array(text.utf8), as: .json, named: "appsettings.json")
+        #expect(sections.first?.content.settings().map(\.value) == [#"x//y"/*,]"#, "1"])
     }
 
     @Test("YAML lists, nulls, merge keys and an empty last document are supported")

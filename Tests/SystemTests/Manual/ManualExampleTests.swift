@@ -9,7 +9,7 @@ import Testing
 struct ManualExampleTests {
     private enum Scenario: String {
         case readme, configuration, agent, deployment, recovery, security, gateway, monitoring
-        case migration, services, consul, sites
+        case migration, services, consul, sites, reload, leases
     }
 
     @Test("every code block runs, is output, or states why it does not run")
@@ -32,6 +32,8 @@ struct ManualExampleTests {
 
     @Test func readme() throws { try check(.readme) }
     @Test func configuration() throws { try check(.configuration) }
+    @Test func reload() throws { try check(.reload) }
+    @Test func leases() throws { try check(.leases) }
     @Test(.needs(.curl, .dig, .nginx, .python3)) func agent() throws { try check(.agent) }
     @Test(.needs(.curl, .dig)) func services() throws { try check(.services) }
     @Test(.needs(.curl)) func consul() throws { try check(.consul) }

@@ -144,6 +144,7 @@ private final class Walk {
         // The output of these is that of their command.
         #expect(try await json("lease run --ttl 60 --put k=v -- echo {}").isEmpty)
         #expect(try await json("lock l -- echo {}").isEmpty)
+        #expect(try await json("run app/ --once -- echo {}").isEmpty)
     }
 
     func cluster() async throws {

@@ -84,6 +84,46 @@ struct KvctlLockTests {
         #expect(holder.errors.contains("\"job\" was lost"), "\(holder.errors)")
     }
 
+    @Test(
+        "a revocation or deletion is reported before the next renewal, and a stubborn command is killed",
+        arguments: [true, false])
+    func lostAndKilled(isRevoked: Bool) async throws {
+        let (cluster, store) = try await started()
+        let script = "trap '' TERM; sleep 600 & echo $!; wait"
+        let holder = try kvctl(
+            cluster, "lock", "--ttl", "600", "--grace", "1s", "job", "--", "sh", "-c", script)
+        try await eventually("\(holder.errors)") { holder.output.hasSuffix("\n") }
+        let worker = try #require(Int32(holder.output.dropLast()))
+        let key = try #require(try await store.all(prefix: "job/").keys.first)
+        let remover =
+            isRevoked
+            ? try kvctl(cluster, "lease", "revoke", String(key.dropFirst("job/".count)))
+            : try kvctl(cluster, "del", key)
+        #expect(try await remover.exitCode() == 0)
+        #expect(try await holder.exitCode() == 1)
+        #expect(holder.errors.contains("KILL in 1s"), "\(holder.errors)")
+        #expect(kill(worker, 0) != 0)
+    }
+
+    @Test("--timeout acquires a free lock, and otherwise exits with 4 and leaves the queue")
+    func timeout() async throws {
+        let (cluster, store) = try await started()
+        let holder = try kvctl(cluster, "lock", "job", "--timeout", "0")
+        try await eventually("\(holder.errors)") { holder.output.hasSuffix("\n\n") }
+        for timeout in ["0", "300ms"] {
+            let late = try kvctl(cluster, "lock", "job", "--timeout", timeout, "--", "echo", "ran")
+            #expect(try await late.exitCode() == 4)
+            #expect(late.output == "" && late.errors.contains(holder.output.dropLast(2)))
+            #expect(try await store.all(prefix: "job/").count == 1)
+        }
+        let twin = try kvctl(cluster, "lock", "/job")
+        try await eventually("\(twin.errors)") { twin.errors.contains("job is held") }
+        let patient = try kvctl(cluster, "lock", "job", "--timeout", "1m", "--", "echo", "ran")
+        try await eventually("it waits") { try await store.all(prefix: "job/").count == 2 }
+        holder.send(SIGTERM)
+        #expect(try await patient.exitCode() == 0 && patient.output == "ran\n")
+    }
+
     @Test("elect --listen prints each successive leader")
     func election() async throws {
         let (cluster, store) = try await started()

@@ -64,6 +64,38 @@ struct KvctlSignalTests {
         #expect(try await holder.exitCode() == 128 + number)
     }
 
+    @Test("of two copies the newer owns the key, and the other registers again after it")
+    func twoCopies() async throws {
+        let harness = try await KvctlHarness()
+        func copy(_ name: String) async throws -> BackgroundCommand {
+            let copy = try harness.start([
+                "lease", "run", "--put", "svc=\(name)", "--", "sleep", "600",
+            ])
+            try await registered(name)
+            return copy
+        }
+        func registered(_ name: String) async throws {
+            try await eventually("\(name) is registered") {
+                try await harness.client.all(prefix: "svc") == ["svc": name]
+            }
+        }
+        let first = try await copy("first")
+        _ = try harness.kvctl("del", "svc")
+        try await registered("first")
+        let second = try await copy("second")
+        try await eventually("\(first.errors)") { first.errors.contains("has overwritten svc") }
+        // Not even a new lease makes the first copy take the key back.
+        let lease = try #require(first.errors.firstMatch(of: /lease (\w+) is active/)).1
+        _ = try harness.kvctl("lease", "revoke", String(lease))
+        try await eventually("\(first.errors)") { first.errors.ranges(of: "is active").count == 2 }
+        #expect(try await harness.client.version(of: "svc") == 2)
+        second.send(SIGTERM)
+        try await registered("first")
+        first.send(SIGTERM)
+        _ = try await first.exitCode()
+        #expect(try await harness.client.count(prefix: "svc") == 0)
+    }
+
     @Test("a watch detects a recreated cluster and runs its command for the new state")
     func rebuilt() async throws {
         let harness = try await KvctlHarness()

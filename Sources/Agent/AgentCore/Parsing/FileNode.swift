@@ -1,3 +1,4 @@
+import ConfigDocuments
 import JSONCoding
 import YAMLParsing
 
@@ -60,7 +61,7 @@ package struct FileNode: Hashable, Sendable {
     package static func read(_ bytes: [UInt8], name: String = "") throws(DefinitionError)
         -> FileNode
     {
-        if name.hasSuffix(".toml") { return try TOMLReader.read(bytes) }
+        if name.hasSuffix(".toml") { return try readTOML(bytes) }
         // Editors on Windows add a byte order mark.
         let mark: [UInt8] = [0xef, 0xbb, 0xbf]
         let text = bytes.starts(with: mark) ? Array(bytes.dropFirst(mark.count)) : bytes
@@ -84,6 +85,25 @@ package struct FileNode: Hashable, Sendable {
             guard name.hasSuffix(".json") else { return try readYAML(bytes) }
             guard let root = try? readYAML(bytes) else { throw error }
             return root
+        }
+    }
+
+    private static func readTOML(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
+        func convert(_ node: DocumentNode) -> FileNode {
+            let value: Value =
+                switch node.content {
+                case .null: .empty
+                case .text(let text): .text(text)
+                case .list(let elements): .list(elements.map(convert))
+                case .map(let members):
+                    .object(members.map { Member(name: $0.name, node: convert($0.value)) })
+                }
+            return FileNode(line: node.line, value: value)
+        }
+        do throws(DocumentError) {
+            return convert(try DocumentReader.toml(bytes))
+        } catch {
+            throw DefinitionError(line: error.line, cause: error.reason)
         }
     }
 

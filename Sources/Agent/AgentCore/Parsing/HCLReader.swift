@@ -1,3 +1,5 @@
+import ConfigDocuments
+
 /// Parses the HCL of consul-template and Consul agent files: attributes, and blocks in braces.
 /// Blocks with the same name form a list.
 struct HCLReader: TextScanner {
@@ -11,16 +13,25 @@ struct HCLReader: TextScanner {
 
     /// Parses a whole file.
     static func read(_ bytes: [UInt8]) throws(DefinitionError) -> FileNode {
-        var reader = HCLReader(try characters(of: bytes))
-        let members = try reader.readMembers(depth: 0)
-        guard reader.next == nil else { throw reader.fault("unmatched }") }
-        return FileNode(line: 1, value: .object(members))
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw DefinitionError(
+                cause: "the file is not valid UTF-8", remedy: "save the file as UTF-8")
+        }
+        // Editors on Windows add a byte order mark.
+        var reader = HCLReader(Array(text.trimmingPrefix("\u{feff}")))
+        do throws(DocumentError) {
+            let members = try reader.readMembers(depth: 0)
+            guard reader.next == nil else { throw reader.fault("unmatched }") }
+            return FileNode(line: 1, value: .object(members))
+        } catch {
+            throw DefinitionError(line: error.line, cause: error.reason)
+        }
     }
 
     // MARK: - Blocks
 
     /// Reads attributes and blocks up to a closing brace or the end of the file.
-    private mutating func readMembers(depth: Int) throws(DefinitionError) -> [FileNode.Member] {
+    private mutating func readMembers(depth: Int) throws(DocumentError) -> [FileNode.Member] {
         var members: [FileNode.Member] = []
         var blocks: [String: [FileNode]] = [:]
         while try skipSpace(), next != "}" {
@@ -47,8 +58,7 @@ struct HCLReader: TextScanner {
     }
 
     /// Reads `{ ... }`, or `"label" { ... }`, which is a nested block.
-    private mutating func readBlock(of name: String, depth: Int) throws(DefinitionError) -> FileNode
-    {
+    private mutating func readBlock(of name: String, depth: Int) throws(DocumentError) -> FileNode {
         guard depth < FileNode.maxDepth else { throw fault("blocks are nested too deeply") }
         let start = line
         if next == "\"" {
@@ -61,12 +71,12 @@ struct HCLReader: TextScanner {
         guard take("{") else { throw fault("expected = or { after \(name)") }
         let members = try readMembers(depth: depth + 1)
         guard take("}") else {
-            throw DefinitionError(line: start, cause: "the block that begins here is not closed")
+            throw DocumentError(line: start, "the block that begins here is not closed")
         }
         return FileNode(line: start, value: .object(members))
     }
 
-    private mutating func readName() throws(DefinitionError) -> String {
+    private mutating func readName() throws(DocumentError) -> String {
         if next == "\"" { return try readString() }
         let name = takeAll { $0.isLetter || $0.isNumber || "_-.".contains($0) }
         guard !name.isEmpty else { throw fault("expected a name") }
@@ -75,7 +85,7 @@ struct HCLReader: TextScanner {
 
     // MARK: - Values
 
-    private mutating func readValue(depth: Int) throws(DefinitionError) -> FileNode {
+    private mutating func readValue(depth: Int) throws(DocumentError) -> FileNode {
         guard try skipSpace() else { throw fault("expected a value at the end of the file") }
         let start = line
         switch next {
@@ -87,7 +97,7 @@ struct HCLReader: TextScanner {
         }
     }
 
-    private mutating func readList(depth: Int) throws(DefinitionError) -> [FileNode] {
+    private mutating func readList(depth: Int) throws(DocumentError) -> [FileNode] {
         guard depth < FileNode.maxDepth else { throw fault("lists are nested too deeply") }
         position += 1
         var elements: [FileNode] = []
@@ -101,7 +111,7 @@ struct HCLReader: TextScanner {
         }
     }
 
-    private mutating func readString() throws(DefinitionError) -> String {
+    private mutating func readString() throws(DocumentError) -> String {
         position += 1
         var result = ""
         while let character = next, !character.isNewline {
@@ -141,7 +151,7 @@ struct HCLReader: TextScanner {
 
     /// Reads a heredoc between `<<WORD` and `WORD`. With `<<-WORD`, the indentation of the closing
     /// line is removed from all lines.
-    private mutating func readHeredoc() throws(DefinitionError) -> String {
+    private mutating func readHeredoc() throws(DocumentError) -> String {
         let start = line
         position += 1
         guard take("<") else { throw fault("expected a value") }
@@ -162,15 +172,15 @@ struct HCLReader: TextScanner {
             }
             lines.append(content)
         }
-        throw DefinitionError(
-            line: start, cause: "the heredoc that begins here is not closed",
-            remedy: "end it with \(word) on a line of its own")
+        throw DocumentError(
+            line: start,
+            "the heredoc that begins here is not closed; end it with \(word) on a line of its own")
     }
 
     // MARK: - Whitespace
 
     /// Skips whitespace and comments; returns false at the end of the file.
-    private mutating func skipSpace() throws(DefinitionError) -> Bool {
+    private mutating func skipSpace() throws(DocumentError) -> Bool {
         while let character = next {
             if character.isWhitespace {
                 step()
@@ -185,7 +195,7 @@ struct HCLReader: TextScanner {
         return false
     }
 
-    private mutating func skipLongComment() throws(DefinitionError) {
+    private mutating func skipLongComment() throws(DocumentError) {
         let start = line
         position += 2
         while next != nil {
@@ -195,6 +205,6 @@ struct HCLReader: TextScanner {
             }
             step()
         }
-        throw DefinitionError(line: start, cause: "the comment that begins here is not closed")
+        throw DocumentError(line: start, "the comment that begins here is not closed")
     }
 }

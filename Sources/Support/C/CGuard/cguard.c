@@ -22,13 +22,16 @@
 
 static int caught_descriptor = -1;
 
+static int64_t now_nanoseconds(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
+}
+
 static void note_signal(int number, siginfo_t *info, void *context) {
     (void)context;
     int saved = errno;
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    struct martlet_signal note = {number, info->si_code == SI_KERNEL,
-                                  now.tv_sec * INT64_C(1000000000) + now.tv_nsec};
+    struct martlet_signal note = {number, info->si_code == SI_KERNEL, now_nanoseconds()};
     // The pipe is full only if thousands of signals are pending, so this one can be dropped.
     ssize_t written = write(caught_descriptor, &note, sizeof note);
     (void)written;
@@ -60,6 +63,15 @@ int martlet_outlives_terminal(int number) {
 
 static const int passed_on[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2};
 enum { passed_on_count = sizeof passed_on / sizeof passed_on[0] };
+
+/// The owner's requests are the values of a real-time signal: a signal number, or this one.
+enum { request_stop = 0 };
+
+void martlet_guard_send(pid_t guard, int number) {
+    sigqueue(guard, SIGRTMIN, (union sigval){.sival_int = number});
+}
+
+void martlet_guard_stop(pid_t guard) { martlet_guard_send(guard, request_stop); }
 
 static void close_others(int first, int second) {
     int low = first < second ? first : second, high = first < second ? second : first;
@@ -124,6 +136,10 @@ struct guard {
     int ending;
     int code;
     int is_command_running;
+    /// Negative if the command is never killed.
+    int64_t grace_nanoseconds;
+    /// The time at which all remaining processes are killed; 0 until a stop is requested.
+    int64_t deadline_nanoseconds;
 };
 
 static void pass_on(struct guard *guard, int number) {
@@ -134,11 +150,39 @@ static void pass_on(struct guard *guard, int number) {
     }
 }
 
+static void stop(struct guard *guard) {
+    guard->ending = SIGTERM;
+    pass_on(guard, SIGTERM);
+    if (guard->grace_nanoseconds >= 0 && guard->deadline_nanoseconds == 0) {
+        guard->deadline_nanoseconds = now_nanoseconds() + guard->grace_nanoseconds;
+    }
+}
+
+/// Kills all children once the grace period is over. Their own children are then reparented to the
+/// guard, and killed by the next call. Returns the timeout for `poll`.
+static int enforce_deadline(struct guard *guard) {
+    if (guard->deadline_nanoseconds == 0) return -1;
+    int64_t milliseconds = (guard->deadline_nanoseconds - now_nanoseconds()) / 1000000;
+    if (milliseconds > 0) return milliseconds < 60000 ? (int)milliseconds : 60000;
+    if (guard->is_command_running) kill(guard->command, SIGKILL);
+    signal_children(SIGKILL);
+    return 10;
+}
+
 static void take_signal(struct guard *guard) {
     struct signalfd_siginfo info;
     if (read(guard->signals, &info, sizeof info) != sizeof info) return;
     int number = (int)info.ssi_signo;
     if (number == SIGCHLD) return;
+    if (number == SIGRTMIN) {
+        if ((pid_t)info.ssi_pid != guard->owner) return;
+        if (info.ssi_int == request_stop) {
+            stop(guard);
+        } else if (guard->is_command_running) {
+            kill(guard->command, info.ssi_int);
+        }
+        return;
+    }
     int is_ending = number != SIGUSR1 && number != SIGUSR2;
     if (is_ending) guard->ending = number;
     // A signal from the terminal has already reached the command.
@@ -164,13 +208,12 @@ static int reap(struct guard *guard) {
 static void guard_until_end(struct guard *guard) {
     while (reap(guard) && (guard->is_command_running || guard->ending)) {
         struct pollfd waiting[2] = {{guard->signals, POLLIN, 0}, {guard->owner_life, POLLIN, 0}};
-        if (poll(waiting, 2, -1) < 0) continue;
+        if (poll(waiting, 2, enforce_deadline(guard)) < 0) continue;
         if (waiting[0].revents) take_signal(guard);
         if (waiting[1].revents) {
             // Nothing is ever written to this pipe, so an event means that the owner has exited.
             guard->owner_life = -1;
-            guard->ending = SIGTERM;
-            pass_on(guard, SIGTERM);
+            stop(guard);
         }
     }
 }
@@ -183,6 +226,7 @@ static void run_guard(struct guard *guard, int started, char *const command[],
     sigset_t wanted;
     sigemptyset(&wanted);
     sigaddset(&wanted, SIGCHLD);
+    sigaddset(&wanted, SIGRTMIN);
     for (int index = 0; index < passed_on_count; index++) sigaddset(&wanted, passed_on[index]);
     // An ignored signal never reaches a signalfd, and the owner's handlers must not run here.
     struct sigaction usual = {0};
@@ -208,7 +252,8 @@ static void run_guard(struct guard *guard, int started, char *const command[],
 }
 
 pid_t martlet_start_guarded(char *const command[], char *const environment[],
-                            const int *defaults, int default_count) {
+                            const int *defaults, int default_count, int64_t grace_nanoseconds,
+                            int *life_descriptor) {
     int life[2], started[2];
     if (pipe2(life, O_CLOEXEC) != 0) return -errno;
     if (pipe2(started, O_CLOEXEC) != 0) {
@@ -217,7 +262,8 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
         close(life[1]);
         return -error;
     }
-    struct guard guard = {.owner = getpid(), .owner_life = life[0]};
+    struct guard guard = {
+        .owner = getpid(), .owner_life = life[0], .grace_nanoseconds = grace_nanoseconds};
     sigset_t all, before;
     sigfillset(&all);
     // The owner's handlers must not run in the guard.
@@ -228,7 +274,6 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     close(life[0]);
     close(started[1]);
-    // The other end, life[1], stays open for as long as this process lives.
     if (child > 0) {
         ssize_t count;
         do count = read(started[0], &error, sizeof error);
@@ -241,5 +286,6 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
         close(life[1]);
         return -error;
     }
+    *life_descriptor = life[1];
     return child;
 }

@@ -15,19 +15,6 @@ scenario() {
     has_value config/limit 100
     revision=$(kvctl get config/limit -w json | grep -oP '"mod_revision":\K\d+')
 
-    kvctl put /shop/http/port 80
-    background reload
-    eventually printed reload "systemctl restart shop"
-    kvctl put /shop/http/port 81
-    eventually grep 'HTTP_PORT=.*81' /run/shop.env
-    stop reload
-
-    rm -f /run/web.env /run/web.json
-    background expand
-    eventually grep -x SERVER_HOSTS_1=b /run/web.env
-    eventually grep -F '"server.port": "443"' /run/web.json
-    stop expand
-
     example history
     printed history "lower the limit"
     example rollback "s/WHEN/$revision/"

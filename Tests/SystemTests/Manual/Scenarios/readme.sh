@@ -7,12 +7,12 @@ scenario() {
     printed failover killed
     grep -qx hello logs/failover
 
-    background watch
-    eventually printed watch "/app/greeting is hello"
+    background run
+    eventually printed run "started with hello"
     example change
     printed change "try French"
-    eventually printed watch "/app/greeting is bonjour"
-    stop watch
+    eventually printed run "started with bonjour"
+    stop run
 
     example lease
     [ "$(grep -cx /services/web/1 logs/lease)" = 1 ]

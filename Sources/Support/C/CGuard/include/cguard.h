@@ -24,13 +24,23 @@ int martlet_outlives_terminal(int number);
 /// signalled however this process ends:
 ///
 /// - The guard forwards signals to the command.
-/// - If this process or the guard exits, the command gets SIGTERM.
+/// - If this process exits, the guard stops the command; see `martlet_guard_stop`.
+/// - If the guard is killed, the command gets SIGTERM.
 /// - If a signal terminates the command, the guard sends it to the orphans and waits for them.
 ///
 /// The guard then exits with the command's exit code, or 128 + signal. `defaults` are the signals
 /// that are reset to their default action for the command. Returns the guard's process ID, or a
-/// negative errno value if the command cannot be started.
+/// negative errno value if the command cannot be started. The guard detects this process's exit by
+/// `life_descriptor`, so close that only after the guard has exited.
 pid_t martlet_start_guarded(char *const command[], char *const environment[],
-                            const int *defaults, int default_count);
+                            const int *defaults, int default_count, int64_t grace_nanoseconds,
+                            int *life_descriptor);
+
+/// Sends SIGTERM to the command. After the grace period, unless that is negative, the guard kills
+/// the command and all its descendants.
+void martlet_guard_stop(pid_t guard);
+
+/// Sends a signal to the command, without treating it as a request to terminate.
+void martlet_guard_send(pid_t guard, int number);
 
 #endif

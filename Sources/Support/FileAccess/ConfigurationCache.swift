@@ -1,4 +1,3 @@
-import FileAccess
 import JSONCoding
 
 /// The cache file with the last known configuration, used if no endpoint is reachable at startup.
@@ -6,16 +5,15 @@ import JSONCoding
 ///
 /// Each line holds a key as a JSON string and its value, as a JSON string or, if it is not UTF-8,
 /// in base64.
-struct ConfigurationCache: Sendable {
-    let path: String
+package struct ConfigurationCache: Sendable {
+    package let path: String
 
-    /// A failure to write the file.
-    typealias Fault = FileError
+    package init(path: String) { self.path = path }
 
     private var file: LocalCacheFile { LocalCacheFile(path: path, isPrivate: true) }
 
     /// Replaces the file atomically.
-    func write(_ pairs: [(key: String, value: [UInt8])]) throws(Fault) {
+    package func write(_ pairs: [(key: String, value: [UInt8])]) throws(FileError) {
         try file.write(
             pairs.map { key, value in
                 let text = String(validating: value, as: UTF8.self)
@@ -24,7 +22,7 @@ struct ConfigurationCache: Sendable {
     }
 
     /// The cached pairs; nil if the file does not exist. Malformed lines are skipped.
-    func read() -> [(key: String, value: [UInt8])]? {
+    package func read() -> [(key: String, value: [UInt8])]? {
         file.read()?.compactMap { key, payload in
             var reader = JSONReader(payload, maxDepth: 1)
             return ((try? reader.readString()) ?? Base64.decode(payload)).map { (key, $0) }

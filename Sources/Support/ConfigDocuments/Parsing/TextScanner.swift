@@ -1,5 +1,5 @@
 /// The scanning that the TOML and HCL parsers share: a cursor, literals and escape sequences.
-protocol TextScanner {
+package protocol TextScanner {
     var text: [Character] { get }
     var position: Int { get set }
     /// The 1-based line.
@@ -7,42 +7,32 @@ protocol TextScanner {
 }
 
 extension TextScanner {
-    /// Decodes a file, dropping the byte order mark that editors on Windows add.
-    static func characters(of bytes: [UInt8]) throws(DefinitionError) -> [Character] {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw DefinitionError(
-                cause: "the file is not valid UTF-8", remedy: "save the file as UTF-8")
-        }
-        let characters = Array(text)
-        return characters.first == "\u{feff}" ? Array(characters.dropFirst()) : characters
-    }
+    package var next: Character? { position < text.count ? text[position] : nil }
 
-    var next: Character? { position < text.count ? text[position] : nil }
-
-    mutating func step() {
+    package mutating func step() {
         if text[position].isNewline { line += 1 }
         position += 1
     }
 
-    mutating func take(_ character: Character) -> Bool {
+    package mutating func take(_ character: Character) -> Bool {
         guard next == character else { return false }
         position += 1
         return true
     }
 
     /// Consumes matching characters, stopping at the end of the line.
-    mutating func takeAll(where isWanted: (Character) -> Bool) -> String {
+    package mutating func takeAll(where isWanted: (Character) -> Bool) -> String {
         let start = position
         while let character = next, !character.isNewline, isWanted(character) { position += 1 }
         return String(text[start..<position])
     }
 
-    func fault(_ cause: String, remedy: String = "") -> DefinitionError {
-        DefinitionError(line: line, cause: cause, remedy: remedy)
+    package func fault(_ cause: String, remedy: String = "") -> DocumentError {
+        DocumentError(line: line, remedy.isEmpty ? cause : "\(cause); \(remedy)")
     }
 
     /// Reads a number, `true` or `false`.
-    mutating func readWord() throws(DefinitionError) -> String {
+    package mutating func readWord() throws(DocumentError) -> String {
         let word = takeAll { $0.isLetter || $0.isNumber || "+-._".contains($0) }
         let number = word.replacing("_", with: "")
         guard word == "true" || word == "false" || Double(number) != nil else {
@@ -52,7 +42,7 @@ extension TextScanner {
     }
 
     /// Reads the escape sequence after a backslash.
-    mutating func readEscape() throws(DefinitionError) -> String {
+    package mutating func readEscape() throws(DocumentError) -> String {
         guard let character = next else { return "" }
         step()
         switch character {

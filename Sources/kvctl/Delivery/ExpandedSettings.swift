@@ -2,8 +2,8 @@ import ClientCommand
 import ConfigDocuments
 import Settings
 
-/// The entries of a file that `kvctl watch --expand` writes: plain keys, and the settings of the
-/// keys that hold documents.
+/// The entries that `--expand` makes of one prefix: plain keys, and the settings of the keys that
+/// hold documents.
 struct ExpandedSettings {
     /// A plain key, or a setting of a document.
     private struct Entry {
@@ -16,6 +16,9 @@ struct ExpandedSettings {
         let format: DocumentFormat?
         let key: [UInt8]
         let setting: DocumentSetting?
+        var identity: [UInt8] = []
+        /// The identity of the list that it is part of.
+        var list: [UInt8]?
 
         var origin: String {
             let key = String(rawBytes: key)
@@ -23,32 +26,45 @@ struct ExpandedSettings {
         }
     }
 
-    private let format: SyncedFile.Format
+    private let format: SettingList.Format
     private var entries: [Entry] = []
     /// Indexes into `entries`, by variable name or, for JSON, by path.
     private var positions: [[UInt8]: Int] = [:]
+    private var lists: Set<[UInt8]> = []
 
-    init(_ format: SyncedFile.Format) { self.format = format }
+    init(_ format: SettingList.Format) { self.format = format }
 
-    var pairs: [(name: [UInt8], value: [UInt8])] { entries.map { ($0.name, $0.value) } }
+    /// A plain key that has the name of a list replaces that list.
+    var list: SettingList {
+        let settings: [SettingList.Setting] = entries.compactMap { entry in
+            if let position = entry.list.flatMap({ positions[$0] }), entries[position].format == nil
+            {
+                return nil
+            }
+            return SettingList.Setting(
+                name: entry.name, value: entry.value, identity: entry.identity, list: entry.list)
+        }
+        return SettingList(settings: settings, lists: lists)
+    }
 
     /// Adds the settings of a document, each with `directory` before its name. Add all documents
     /// before the plain keys.
     mutating func add(
-        document value: [UInt8], _ documentFormat: DocumentFormat, key: [UInt8], directory: [UInt8]
+        _ document: DocumentNode, _ documentFormat: DocumentFormat, key: [UInt8], directory: [UInt8]
     ) throws(CommandFailure) {
-        let settings: [DocumentSetting]
-        do throws(DocumentError) {
-            settings = try DocumentReader.read(value, as: documentFormat).settings()
-        } catch {
-            throw CommandFailure("\(String(rawBytes: key)), \(error)")
+        func listIdentity(_ list: String) -> [UInt8] {
+            let name: [UInt8] = directory + list.utf8
+            return format == .json ? Self.identity(Self.path(name)) : EnvironmentFile.variable(name)
         }
-        for setting in settings {
+        lists.formUnion(document.listNames.map(listIdentity))
+        for setting in document.settings() {
             let name = directory + setting.name.utf8
+            let list: String = SettingName.list(containing: setting.name)
             try add(
                 Entry(
                     name: name, value: Array(setting.value.utf8), path: Self.path(name),
-                    format: documentFormat, key: key, setting: setting),
+                    format: documentFormat, key: key, setting: setting,
+                    list: list == setting.name ? nil : listIdentity(list)),
                 directoryBytes: directory.count)
         }
     }
@@ -64,18 +80,18 @@ struct ExpandedSettings {
 
     private mutating func add(_ entry: Entry, directoryBytes: Int) throws(CommandFailure) {
         var entry = entry
-        var identity = Array(entry.path.joined(separator: [UInt8(ascii: ".")]))
         switch format {
         case .json:
             guard String(validating: entry.name, as: UTF8.self) != nil else {
                 throw CommandFailure("\(entry.origin): the name is not UTF-8; rename it")
             }
+            entry.identity = Self.identity(entry.path)
         case .variables:
             entry.name = try Self.variable(for: entry, directoryBytes: directoryBytes)
-            identity = entry.name
+            entry.identity = entry.name
         }
-        guard let position = positions[identity] else {
-            positions[identity] = entries.count
+        guard let position = positions[entry.identity] else {
+            positions[entry.identity] = entries.count
             return entries.append(entry)
         }
         let other = entries[position]
@@ -84,9 +100,11 @@ struct ExpandedSettings {
         else {
             throw CommandFailure(
                 "\(other.origin) and \(entry.origin) both set \(String(rawBytes: entry.name)); "
-                    + "rename or remove one of them")
+                    + "rename or remove one of them"
+                    + (isSameSetting && entry.format != nil && entry.key != other.key
+                        ? ", or order the files with --layer" : ""))
         }
-        entry.name = other.name
+        (entry.name, entry.list) = (other.name, other.list)
         entries[position] = entry
     }
 
@@ -94,7 +112,7 @@ struct ExpandedSettings {
     private static func variable(for entry: Entry, directoryBytes: Int) throws(CommandFailure)
         -> [UInt8]
     {
-        var name = SyncedFile.variable(entry.name.filter { $0 != UInt8(ascii: "]") })
+        var name = EnvironmentFile.variable(entry.name.filter { $0 != UInt8(ascii: "]") })
         guard entry.name.allSatisfy({ $0 < 0x80 }),
             name.contains(where: { $0 != UInt8(ascii: "_") })
         else {
@@ -113,6 +131,10 @@ struct ExpandedSettings {
             }
         }
         return name
+    }
+
+    private static func identity(_ path: [ArraySlice<UInt8>]) -> [UInt8] {
+        Array(path.joined(separator: [UInt8(ascii: ".")]))
     }
 
     private static func path(_ name: [UInt8]) -> [ArraySlice<UInt8>] {

@@ -1,30 +1,57 @@
-/// Parses `.properties` files as `java.util.Properties.load(Reader)` does.
+/// Parses `.properties` files as `java.util.Properties.load(Reader)` does, and splits them at
+/// Spring's separator `#---`.
 struct PropertiesParser {
+    /// The assignments between two separators, in order.
+    struct Part {
+        var members: [DocumentNode.Member] = []
+        /// Whether the separator before it directly follows or precedes a comment.
+        var isNextToComment: Bool = false
+    }
+
     /// A byte of a logical line, with the physical line that it came from.
     private typealias Unit = (byte: UInt8, line: Int)
 
     private static let backslash: UInt8 = UInt8(ascii: "\\")
 
     private var cursor: TextCursor
+    private var parts: [Part] = [Part()]
+    private var lastCommentLine: Int?
 
-    /// Parses the output of `DocumentText.decode` into assignments, in order.
-    static func parse(_ text: [UInt8]) throws(DocumentError) -> [DocumentNode.Member] {
-        var parser = PropertiesParser(cursor: TextCursor(text))
-        var members: [DocumentNode.Member] = []
+    private init(_ text: [UInt8]) { cursor = TextCursor(text) }
+
+    /// Parses the output of `DocumentText.decode`.
+    static func parse(_ text: [UInt8]) throws(DocumentError) -> [Part] {
+        var parser = PropertiesParser(text)
         while parser.cursor.next != nil {
             let units = parser.logicalLine()
-            if let first = units.first { members.append(try assignment(units, line: first.line)) }
+            guard let first = units.first else { continue }
+            parser.parts[parser.parts.count - 1].members.append(
+                try assignment(units, line: first.line))
         }
-        return members
+        return parser.parts
+    }
+
+    /// Reads what follows a comment mark.
+    private mutating func comment(isIndented: Bool) {
+        let text = cursor.take { $0 != 0x0a }
+        if !isIndented, text.starts(with: "---".utf8), text.dropFirst(3).allSatisfy(\.isBlank) {
+            parts.append(Part(isNextToComment: lastCommentLine == cursor.line - 1))
+        } else {
+            lastCommentLine = cursor.line
+            if parts[parts.count - 1].members.isEmpty {
+                parts[parts.count - 1].isNextToComment = true
+            }
+        }
+        cursor.take()
     }
 
     /// Joins continuation lines. Empty for a blank line or a comment.
     private mutating func logicalLine() -> [Unit] {
         var units: [Unit] = []
         while true {
-            cursor.skipBlanks()
+            let isIndented = cursor.skipBlanks()
             if units.isEmpty, cursor.take("#") || cursor.take("!") {
-                cursor.skipLine()
+                comment(isIndented: isIndented)
                 return []
             }
             let line = cursor.line

@@ -3,28 +3,34 @@ import KVClient
 import KVRollouts
 import Settings
 
-/// The rollout subscriber of `kvctl watch --as`.
-struct WatchSubscriber: Sendable {
+/// The rollout subscriber of `--as`, for one key range.
+struct Subscription: Sendable {
     /// The argument of `--as`.
     let text: String
     private let client: KVClient
     private let range: KeyRange
-    private let identity: Subscriber
+    let identity: Subscriber
     private let reports: SubscriberStatusReporter
 
-    init(_ text: String, _ client: KVClient, of range: RangeArguments) throws(CommandFailure) {
+    /// - Parameter name: the key or prefix under which operators see the subscriber's status.
+    init(_ text: String, _ client: KVClient, to range: KeyRange, named name: String)
+        throws(CommandFailure)
+    {
         (identity, self.text) = (try SubscriberOption.identity(text), text)
-        (self.client, self.range) = (client, range.range)
-        reports = SubscriberStatusReporter(client, of: identity, range: range.key)
+        (self.client, self.range) = (client, range)
+        reports = SubscriberStatusReporter(client, of: identity, range: name)
+    }
+
+    var updates: SubscriberRange {
+        client.follow(
+            range, as: identity, reports: reports,
+            rolloutsDenied: SubscriberOption.warnOfStableValues)
     }
 
     /// Passes the current state and then each change to `take`, until the task is cancelled.
     func follow(_ take: (ChangeBatch) async throws -> Void) async throws {
         var tracker = KeyTracker()
-        let seen = client.follow(
-            range, as: identity, reports: reports,
-            rolloutsDenied: SubscriberOption.warnOfStableValues)
-        for try await notice in seen {
+        for try await notice in updates {
             switch notice {
             case .state(let pairs, let revision):
                 try await take(tracker.replace(with: pairs, revision: revision))

@@ -1,0 +1,61 @@
+/// A part of a configuration file. Spring's files have one per profile, and others only one.
+package struct DocumentSection: Equatable, Sendable {
+    private static let profileSettings: [String] = [
+        "spring.config.activate.onprofile", "spring.profiles",
+    ]
+    private static let platformSetting: String = "spring.config.activate.oncloudplatform"
+
+    /// The section as it was written.
+    package let content: DocumentNode
+    /// Nil if the section always applies.
+    let condition: ProfileCondition?
+    /// The settings of the form `spring.profiles.NAME`, by their name after that prefix. Each is a
+    /// list of profiles.
+    let profileLists: [String: [String]]
+
+    init(_ content: DocumentNode) throws(DocumentError) {
+        try content.checkNameBytes()
+        var conditions: [ProfileCondition] = []
+        var lists: [String: [String]] = [:]
+        var needsPlatform: Bool = false
+        for setting in content.settings(under: "spring") {
+            let name: String = SettingName.list(containing: setting.name)
+            let relaxed: String = SettingName.relaxed(name)
+            if Self.profileSettings.contains(relaxed), !setting.value.isEmpty {
+                guard let condition = ProfileCondition(setting.value) else {
+                    throw DocumentError(
+                        line: setting.line,
+                        "the profile expression is malformed; write it like `prod & (eu | us)`")
+                }
+                conditions.append(condition)
+            } else if relaxed == Self.platformSetting {
+                needsPlatform = true
+            } else if name.hasPrefix("spring.profiles.") {
+                lists[String(name.trimmingPrefix("spring.profiles.")), default: []] +=
+                    setting.value.split { $0 == "," || $0.isWhitespace }.map(String.init)
+            }
+        }
+        self.content = content
+        profileLists = lists
+        // Only the application can detect its cloud platform, so such a section never applies.
+        condition = needsPlatform ? .any([]) : conditions.isEmpty ? nil : .any(conditions)
+    }
+
+    /// The content without its condition, which Spring rejects outside of a file.
+    var settings: DocumentNode {
+        guard condition != nil else { return content }
+        return content.removingLeaves { name, _ in
+            Self.profileSettings.contains(SettingName.relaxed(SettingName.list(containing: name)))
+        }
+    }
+}
+
+extension DocumentNode {
+    /// The settings whose names begin with `prefix`.
+    fileprivate func settings(under prefix: String) -> [DocumentSetting] {
+        guard case .map(let members) = content else { return [] }
+        return DocumentNode(
+            content: .map(members.filter { $0.name.hasPrefix(prefix) }), line: line
+        ).settings()
+    }
+}

@@ -1,0 +1,95 @@
+import ClientCommand
+import Settings
+
+/// Turns values into the files, the directory and the environment that a program reads.
+struct Delivery {
+    /// Everything that the program can see of the configuration.
+    struct Content: Equatable, Sendable {
+        fileprivate var files: [[UInt8]] = []
+        fileprivate var directory: SyncedDirectory.Files = [:]
+        fileprivate var environment: [[UInt8]: [UInt8]] = [:]
+
+        var variables: [String: String] {
+            Dictionary(environment.map { (String(rawBytes: $0), String(rawBytes: $1)) }) { $1 }
+        }
+    }
+
+    /// Linux's limit on `NAME=value`, with the zero byte at its end.
+    private static let maxVariableBytes: Int = 128 << 10
+    /// A key such as `path` rarely means to replace one of these.
+    private static let systemVariables: Set<[UInt8]> = Set(
+        ["HOME", "LD_LIBRARY_PATH", "LD_PRELOAD", "PATH", "SHELL"].map { Array($0.utf8) })
+
+    private let expansion: SettingsReader.Expansion?
+    private let setsEnvironment: Bool
+    private var files: [SyncedFile]
+    private var directory: SyncedDirectory?
+    /// The warnings about the last values, so that each is printed only once.
+    private(set) var warnings: Set<String> = []
+
+    init(_ options: DeliveryOptions, setsEnvironment: Bool = false) {
+        expansion = options.expansion
+        self.setsEnvironment = setsEnvironment
+        files = [(options.env, SettingList.Format.variables), (options.json, .json)].compactMap {
+            path, format in path.map { SyncedFile($0, format) }
+        }
+        directory = options.dir.map(SyncedDirectory.init)
+    }
+
+    /// Computes the content and prints new warnings, without writing anything.
+    mutating func render(_ prefixes: [PrefixValues]) throws(CommandFailure) -> Content {
+        var content = Content()
+        var found: [String] = []
+        var readers: [SettingList.Format: SettingsReader] = [:]
+        for format in Set(files.map(\.format) + (setsEnvironment ? [.variables] : [])) {
+            readers[format] = try SettingsReader(prefixes, as: format, expansion: expansion)
+        }
+        for file in files {
+            guard let reader = readers[file.format] else { continue }
+            let (bytes, notes) = file.content(of: reader.list)
+            content.files.append(bytes)
+            found += (reader.omissions + notes).map { "\(file.path): \($0)" }
+        }
+        if setsEnvironment, let reader = readers[.variables] {
+            found += reader.omissions
+            content.environment = Self.environment(reader.list, warnings: &found)
+        }
+        if directory != nil {
+            content.directory = SyncedDirectory.files(for: prefixes, warnings: &found)
+        }
+        let current = Set(found + readers.values.flatMap(\.warnings))
+        for warning in current.subtracting(warnings).sorted() { Output.printError(warning) }
+        warnings = current
+        return content
+    }
+
+    /// Replaces the directory's files together. A failure changes none of them.
+    mutating func writeDirectory(_ content: Content) throws(CommandFailure) {
+        try directory?.write(content.directory)
+    }
+
+    /// Replaces the files of `--env` and `--json`.
+    mutating func writeFiles(_ content: Content) throws(CommandFailure) {
+        for index in files.indices { try files[index].write(content.files[index]) }
+    }
+
+    private static func environment(_ list: SettingList, warnings: inout [String])
+        -> [[UInt8]: [UInt8]]
+    {
+        var environment: [[UInt8]: [UInt8]] = [:]
+        for setting in list.settings {
+            guard setting.name.count + setting.value.count + 2 <= maxVariableBytes else {
+                warnings.append(
+                    "\(String(rawBytes: setting.name)) is omitted, because a variable is limited "
+                        + "to 128 KiB; use --dir, --json or --expand")
+                continue
+            }
+            if systemVariables.contains(setting.name) {
+                warnings.append(
+                    "warning: a key sets the command's \(String(rawBytes: setting.name))")
+            }
+            environment[setting.name] = EnvironmentFile.value(setting.value)
+        }
+        return environment
+    }
+}

@@ -1,0 +1,106 @@
+import ArgumentParser
+import ClientCommand
+import ConfigDocuments
+
+/// The options with which `kvctl watch` and `kvctl run` turn keys into files and settings.
+struct DeliveryOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Keep this file up to date with the values as environment variables.", valueName: "file"
+        ),
+        completion: .file())
+    var env: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Keep this file up to date with the values as a JSON object of strings.",
+            valueName: "file"),
+        completion: .file())
+    var json: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Keep this directory up to date with one file per key.", valueName: "directory"),
+        completion: .directory)
+    var dir: String?
+
+    @Flag(help: "Expand YAML, JSON, TOML, .properties and .env documents into their settings.")
+    var expand: Bool = false
+
+    @Option(help: "With --expand, the format of keys without a known file extension.")
+    var format: DocumentFormat?
+
+    @Option(
+        help: ArgumentHelp(
+            "With --expand, the profiles that override the base files, such as prod for "
+                + "application-prod.yml or .env.prod. The last one wins.", valueName: "name,…"))
+    var configProfile: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "With --expand, apply only these files of their directory. The last one wins.",
+            valueName: "file,…"))
+    var layer: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "With --expand, the encoding of documents that are not UTF-8, such as GBK. For "
+                + ".properties, the default is ISO-8859-1.", valueName: "name"))
+    var encoding: String?
+
+    @Option(
+        name: .customLong("as"),
+        help: ArgumentHelp(
+            "Subscribe to rollouts with this name and these labels.",
+            valueName: "name[,label=value…]"))
+    var subscriber: String?
+
+    var hasFiles: Bool { env != nil || json != nil || dir != nil }
+
+    func validate() throws {
+        let dependents: [(flag: String, isSet: Bool)] = [
+            ("--format", format != nil), ("--config-profile", !configProfile.isEmpty),
+            ("--layer", !layer.isEmpty), ("--encoding", encoding != nil),
+        ]
+        if !expand, let flag = dependents.first(where: \.isSet)?.flag {
+            throw ValidationError("\(flag) requires --expand")
+        }
+        let names: [(flag: String, values: [String?])] = [
+            ("--env", [env]), ("--json", [json]), ("--dir", [dir]),
+            ("--config-profile", Self.split(configProfile)), ("--layer", Self.split(layer)),
+        ]
+        if let flag = names.first(where: { $0.values.contains("") })?.flag {
+            throw ValidationError("\(flag) has an empty name")
+        }
+        if layer.contains(where: { $0.contains("/") }) {
+            throw ValidationError("--layer takes file names without a directory")
+        }
+        if let encoding, TextEncoding(named: encoding) == nil {
+            throw ValidationError("--encoding \(encoding) is unknown; `iconv -l` lists the names")
+        }
+    }
+
+    var expansion: SettingsReader.Expansion? {
+        guard expand else { return nil }
+        var expansion = SettingsReader.Expansion(
+            defaultFormat: format, encoding: encoding.flatMap(TextEncoding.init(named:)),
+            selection: LayerSelection(profiles: Self.split(configProfile), files: Self.split(layer))
+        )
+        // As in Spring, this variable overrides the base file's choice.
+        if configProfile.isEmpty,
+            let profiles = EnvironmentDefaults.environment("SPRING_PROFILES_ACTIVE")
+        {
+            expansion.selection.profiles = profiles.split(whereSeparator: ", ".contains)
+                .map(String.init)
+            expansion.requiresKnownProfiles = false
+        }
+        return expansion
+    }
+
+    private static func split(_ lists: [String]) -> [String] {
+        lists.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }.map(
+            String.init)
+    }
+}
+
+extension DocumentFormat: ExpressibleByArgument {}

@@ -1,0 +1,38 @@
+import Glibc
+import KVClient
+
+/// The current values of a watched key or prefix.
+struct PrefixValues: Equatable, Sendable {
+    /// The key or prefix as the user gave it.
+    let watchedKey: [UInt8]
+    /// What the keys' names omit; empty unless the keys were selected by prefix.
+    let prefix: [UInt8]
+    var values: [[UInt8]: [UInt8]] = [:]
+
+    init(prefix: [UInt8]) { (watchedKey, self.prefix) = (prefix, prefix) }
+
+    init(rangeFrom key: [UInt8]) { (watchedKey, prefix) = (key, []) }
+
+    var sortedKeys: [[UInt8]] {
+        values.keys.sorted { left, right in
+            let order: Int32 = memcmp(left, right, min(left.count, right.count))
+            return order == 0 ? left.count < right.count : order < 0
+        }
+    }
+
+    mutating func apply(_ events: [Etcd.Event]) {
+        for event in events {
+            values[[UInt8](event.kv.key)] = event.type == .put ? [UInt8](event.kv.value) : nil
+        }
+    }
+
+    mutating func replace(with pairs: [Etcd.KeyValue]) {
+        values = Dictionary(pairs.map { ([UInt8]($0.key), [UInt8]($0.value)) }) { _, last in last }
+    }
+
+    /// The key without the prefix. For the prefix itself, its last segment.
+    func name(of key: [UInt8]) -> [UInt8] {
+        let name = key[prefix.count...].drop { $0 == KeyPathMapping.slash }
+        return Array(name.isEmpty ? key.split(separator: KeyPathMapping.slash).last ?? [] : name)
+    }
+}

@@ -1,0 +1,226 @@
+import ClientCommand
+import Glibc
+import Settings
+
+/// A directory with one file per key, all of which change together.
+///
+/// Each version of the files is a hidden directory, and the link `..data` names the current one.
+/// Every visible file is a link through `..data`, so replacing that one link changes them all. A
+/// link's target also shows that kvctl wrote it, and nothing else is ever replaced or removed.
+struct SyncedDirectory {
+    /// File contents by relative path.
+    typealias Files = [[UInt8]: [UInt8]]
+
+    private static let slash: UInt8 = KeyPathMapping.slash
+    private static let currentLink: [UInt8] = Array("..data".utf8)
+    private static let versionPrefix: [UInt8] = Array("..martlet-".utf8)
+    /// How long a replaced version stays, for readers that are still in it.
+    private static let retention: Duration = .seconds(2)
+    /// PATH_MAX, less room for the directory's own path and for the way up to `..data`.
+    private static let maxPathBytes: Int = 1_024
+
+    private let path: String
+    /// Holds the lock that excludes a second writer.
+    private var root: OpenDirectory?
+    private var current: OpenDirectory?
+    private var written: Files = [:]
+    /// The versions to remove after the next change, and the paths that have a link into them.
+    private var oldVersions: [[UInt8]] = []
+    private var oldPaths: Set<[UInt8]> = []
+
+    init(_ path: String) { self.path = path }
+
+    /// The files for these keys, named as by `kvctl export`. A later prefix replaces a whole file.
+    static func files(for prefixes: [PrefixValues], warnings: inout [String]) -> Files {
+        var files: Files = [:]
+        for prefix in prefixes {
+            for (key, value) in prefix.values {
+                let parts = KeyPathMapping.path(ofKey: Array(key[prefix.prefix.count...]))
+                let path = Array(parts.joined(separator: [slash]))
+                if let reason = obstacle(for: parts, pathBytes: path.count) {
+                    warnings.append("\(String(rawBytes: key)) gets no file, because \(reason)")
+                } else {
+                    files[path] = value
+                }
+            }
+        }
+        for directory in directories(of: files.keys) {
+            if let value = files.removeValue(forKey: directory) {
+                files[FileTree.join(directory, KeyPathMapping.ownValue)] = value
+            }
+        }
+        return files
+    }
+
+    private static func obstacle(for parts: [[UInt8]], pathBytes: Int) -> String? {
+        if pathBytes > maxPathBytes { return "its path exceeds \(maxPathBytes) bytes" }
+        if parts[0] == currentLink || parts[0].starts(with: versionPrefix) {
+            return "kvctl uses that name itself"
+        }
+        // Git and others run commands from their metadata.
+        let isMetadata: Bool = parts.contains(where: DirectoryWriter.isVersionControl)
+        return isMetadata ? "it would be version-control metadata" : nil
+    }
+
+    /// The directories that contain these paths, each after its own parent.
+    private static func directories(of paths: some Sequence<[UInt8]>) -> [[UInt8]] {
+        var found: Set<[UInt8]> = []
+        for path in paths {
+            var rest: ArraySlice<UInt8> = path[...]
+            while let end = rest.lastIndex(of: slash), found.insert(Array(rest[..<end])).inserted {
+                rest = rest[..<end]
+            }
+        }
+        return found.sorted { $0.count < $1.count }
+    }
+
+    /// The target of the link at this path.
+    private static func target(of path: [UInt8]) -> [UInt8] {
+        Array(String(repeating: "../", count: path.count { $0 == slash }).utf8)
+            + FileTree.join(currentLink, path)
+    }
+
+    // MARK: - Writing
+
+    /// Makes these files the directory's content.
+    mutating func write(_ files: Files) throws(CommandFailure) {
+        let root: OpenDirectory = try openRoot()
+        let directories: [[UInt8]] = Self.directories(of: files.keys)
+        let unlinked: [[UInt8]] = files.keys.filter { !Self.isOwnLink($0, root) }
+        guard current == nil || !unlinked.isEmpty || files != written else { return }
+        try checkForOtherFiles(at: unlinked, files, directories, root)
+
+        let name: [UInt8] = Self.newVersionName()
+        do throws(CommandFailure) {
+            let version: OpenDirectory = try writeVersion(name, files, directories, root)
+            // A link that is made now leads nowhere until the switch, so its file appears with it.
+            for directory in directories { root.makeDirectory(directory) }
+            for path in unlinked { _ = Self.link(path, root) }
+            oldPaths.formUnion(unlinked)
+            try Self.replace(Self.currentLink, withLinkTo: name, root)
+            (current, written) = (version, files)
+        } catch {
+            removeLinks(except: current == nil ? nil : written, root)
+            root.removeTree(name)
+            throw error
+        }
+        removeLinks(except: files, root)
+        Task.detached(priority: .background) { [oldVersions] in
+            try? await Task.sleep(for: Self.retention)
+            oldVersions.forEach(root.removeTree)
+        }
+        (oldVersions, oldPaths) = ([name], Set(files.keys))
+        // Until now, an identical file or an old link or directory was in the way of these.
+        for directory in directories { root.makeDirectory(directory) }
+        for path in unlinked where !Self.isOwnLink(path, root) {
+            try Self.replace(path, withLinkTo: Self.target(of: path), root)
+        }
+    }
+
+    /// Creates and locks the directory, and finds what an earlier run has left in it.
+    private mutating func openRoot() throws(CommandFailure) -> OpenDirectory {
+        if let root, root.isAtItsPath { return root }
+        self = SyncedDirectory(path)
+        _ = try DirectoryWriter(path.rawBytes)
+        guard let root = OpenDirectory(path.rawBytes) else {
+            throw FileIO.failure("cannot open", path)
+        }
+        guard flock(root.descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
+            throw CommandFailure(
+                "another kvctl keeps \(path) up to date; stop it, or choose another directory")
+        }
+        guard
+            root.kind(Self.currentLink) == nil
+                || root.linkTarget(Self.currentLink)?.starts(with: Self.versionPrefix) == true
+        else { throw Self.conflict(Self.currentLink, root) }
+        oldVersions = root.names.filter { $0.starts(with: Self.versionPrefix) }
+        oldPaths = Set(oldVersions.flatMap { OpenDirectory($0, in: root)?.files ?? [] })
+        self.root = root
+        return root
+    }
+
+    /// Throws if something that kvctl did not write is in the way. A file that already has the
+    /// right content, as after `kvctl export`, is taken over.
+    private func checkForOtherFiles(
+        at unlinked: [[UInt8]], _ files: Files, _ directories: [[UInt8]], _ root: OpenDirectory
+    ) throws(CommandFailure) {
+        for directory in directories where ![nil, S_IFDIR].contains(root.kind(directory)) {
+            guard Self.isOwnLink(directory, root) else { throw Self.conflict(directory, root) }
+        }
+        for path in unlinked {
+            let isReplaceable: Bool =
+                switch root.kind(path) {
+                case nil: true
+                case S_IFREG: (try? FileIO.read(root.describe(path))) == files[path]
+                case S_IFDIR:
+                    OpenDirectory(path, in: root)?.files.allSatisfy {
+                        Self.isOwnLink(FileTree.join(path, $0), root)
+                    } ?? false
+                default: false
+                }
+            guard isReplaceable else { throw Self.conflict(path, root) }
+        }
+    }
+
+    /// Unchanged files are hard links to the current version, and keep their modification time.
+    private func writeVersion(
+        _ name: [UInt8], _ files: Files, _ directories: [[UInt8]], _ root: OpenDirectory
+    ) throws(CommandFailure) -> OpenDirectory {
+        guard root.makeDirectory(name), let version = OpenDirectory(name, in: root) else {
+            throw FileIO.failure("cannot write to", path)
+        }
+        for directory in directories where !version.makeDirectory(directory) {
+            throw version.failure("cannot create", directory)
+        }
+        for (path, content) in files {
+            if let current, written[path] == content, version.hardLink(path, from: current) {
+                continue
+            }
+            try version.createFile(path, content)
+        }
+        return version
+    }
+
+    /// Removes the links of old paths that are not among these files, and the directories that
+    /// this leaves empty.
+    private func removeLinks(except files: Files?, _ root: OpenDirectory) {
+        let stale: [[UInt8]] = oldPaths.filter { path in
+            let isNeeded: Bool =
+                files.map { $0[path] != nil }
+                ?? (root.kind(FileTree.join(Self.currentLink, path)) != nil)
+            return !isNeeded && Self.isOwnLink(path, root)
+        }
+        for path in stale { root.remove(path) }
+        for directory in Self.directories(of: stale).reversed() {
+            root.remove(directory, flags: AT_REMOVEDIR)
+        }
+    }
+
+    private static func isOwnLink(_ path: [UInt8], _ root: OpenDirectory) -> Bool {
+        root.linkTarget(path) == target(of: path)
+    }
+
+    private static func link(_ path: [UInt8], _ root: OpenDirectory) -> Bool {
+        root.symbolicLink(path, to: target(of: path))
+    }
+
+    private static func replace(_ path: [UInt8], withLinkTo target: [UInt8], _ root: OpenDirectory)
+        throws(CommandFailure)
+    {
+        let temporary: [UInt8] = newVersionName()
+        defer { root.remove(temporary) }
+        guard root.symbolicLink(temporary, to: target), root.rename(temporary, to: path) else {
+            throw root.failure("cannot create the link", path)
+        }
+    }
+
+    private static func newVersionName() -> [UInt8] {
+        versionPrefix + String(UInt64.random(in: 0 ... .max), radix: 16).utf8
+    }
+
+    private static func conflict(_ path: [UInt8], _ root: OpenDirectory) -> CommandFailure {
+        CommandFailure(
+            "\(root.describe(path)) is in the way, and kvctl did not write it; move it away, or "
+                + "choose another directory")
+    }
+}

@@ -1,0 +1,100 @@
+import ClientCommand
+import Glibc
+
+/// Runs the commands of `run`, `watch`, `lease run`, `lock` and `elect`, one at a time, and
+/// forwards signals to them.
+actor Supervisor {
+    private let reloadSignals: Set<Int32>
+    private var child: ChildProcess?
+    private var startedNanoseconds: Int64?
+    private var forwarded: Set<Int32> = []
+    /// The signal that has asked kvctl to terminate. No command starts after it.
+    private(set) var endSignal: Int32?
+
+    init(reloadSignals: Set<Int32> = []) { self.reloadSignals = reloadSignals }
+
+    /// Runs `body`, and makes its result kvctl's exit code.
+    ///
+    /// A termination signal goes to the running command. If there is none, it cancels `body`.
+    ///
+    /// - Parameters:
+    ///   - reloadSignals: signals that request termination only until the first command starts.
+    ///   - body: starts the commands.
+    static func supervise(
+        reloadSignals: Set<Int32> = [],
+        _ body: @escaping @Sendable (Supervisor) async throws -> Int32
+    ) async throws {
+        let signals = CaughtSignals()
+        let supervisor = Supervisor(reloadSignals: reloadSignals)
+        let work = Task { try await body(supervisor) }
+        let forwarder = Task {
+            for await signal in signals.arrivals where await supervisor.receive(signal) {
+                work.cancel()
+            }
+        }
+        defer { forwarder.cancel() }
+        let status: Int32
+        do {
+            status = try await work.value
+        } catch {
+            guard !(error is CommandFailure), let number = await supervisor.endSignal else {
+                throw error
+            }
+            status = 128 + number
+        }
+        if status != ExitStatus.success { throw CommandFailure("", status: status) }
+    }
+
+    /// Starts a command. A signal either prevents the start, which then throws, or reaches it.
+    ///
+    /// - Returns: the task that waits for the command's exit code.
+    func start(_ launch: @Sendable () throws(CommandFailure) -> ChildProcess) throws
+        -> Task<Int32, Never>
+    {
+        precondition(child == nil, "the previous command is still running")
+        guard endSignal == nil else { throw CancellationError() }
+        let started: ChildProcess = try launch()
+        (child, startedNanoseconds, forwarded) = (started, CaughtSignals.now(), [])
+        return Task {
+            let status: Int32 = await started.wait()
+            // The process ID can be reused from now on.
+            child = nil
+            return status
+        }
+    }
+
+    /// Asks the command to terminate, and kills it after its grace period. Returns false if none
+    /// is running.
+    @discardableResult
+    func stop() -> Bool {
+        child?.stop()
+        return child != nil
+    }
+
+    /// Sends a signal that does not request termination. Returns false if no command is running.
+    func notify(_ number: Int32) -> Bool {
+        child?.notify(number)
+        return child != nil
+    }
+
+    /// Whether a signal that kvctl received explains a command's exit.
+    func isCausedBySignal(_ status: Int32) -> Bool {
+        endSignal != nil || forwarded.contains(status - 128)
+    }
+
+    /// Forwards a signal. Returns whether it asks kvctl to terminate while no command runs.
+    @discardableResult
+    func receive(_ signal: CaughtSignals.Arrival) -> Bool {
+        let isFinal: Bool =
+            signal.requestsTermination
+            && (startedNanoseconds == nil || !reloadSignals.contains(signal.number))
+        if isFinal { endSignal = signal.number }
+        guard let child, let startedNanoseconds else { return isFinal }
+        forwarded.insert(signal.number)
+        // The terminal has already sent it to a command that was running then.
+        if !signal.isFromTerminal || signal.nanoseconds < startedNanoseconds {
+            child.signal(signal.number)
+        }
+        return false
+    }
+}

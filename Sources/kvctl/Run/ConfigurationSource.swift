@@ -1,0 +1,157 @@
+import ClientCommand
+import FileAccess
+import KVClient
+import KVRollouts
+import Settings
+
+/// The values of all prefixes at one revision.
+struct ConfigurationState: Sendable {
+    var prefixes: [PrefixValues]
+    /// Nil for values from the cache file.
+    var revision: Int64?
+}
+
+/// Where `kvctl run` gets its values: the cluster or the cache file.
+struct ConfigurationSource: Sendable {
+    enum Update: Sendable {
+        case state(ConfigurationState)
+        /// No endpoint is reachable. The source keeps retrying.
+        case interrupted(KVClientError)
+        case resumed
+    }
+
+    private static let retryPause: Duration = .milliseconds(500)
+
+    private let client: KVClient
+    private let prefixes: [[UInt8]]
+    /// One for each prefix, with `--as`.
+    let subscriptions: [Subscription]
+    let cache: ConfigurationCache?
+
+    init(_ client: KVClient, prefixes: [[UInt8]], subscriber: String?, cachePath: String?)
+        throws(CommandFailure)
+    {
+        self.client = client
+        self.prefixes = prefixes
+        subscriptions = try prefixes.map { (prefix) throws(CommandFailure) -> Subscription? in
+            guard let subscriber else { return nil }
+            return try Subscription(
+                subscriber, client, to: .prefix(prefix), named: String(rawBytes: prefix))
+        }.compactMap(\.self)
+        cache = cachePath.map(ConfigurationCache.init)
+    }
+
+    // MARK: - The cluster
+
+    /// Passes on the current state and then each new one, until the task is cancelled.
+    func follow(_ take: @escaping @Sendable (Update) -> Void) async throws {
+        guard prefixes.count == 1 else { return try await followSeveral(take) }
+        var values = PrefixValues(prefix: prefixes[0])
+        for try await update in updates(ofPrefix: 0) {
+            switch update {
+            case .state(let pairs, let revision):
+                values.replace(with: pairs)
+                take(.state(ConfigurationState(prefixes: [values], revision: revision)))
+            case .changes(let events, let revision):
+                values.apply(events)
+                take(.state(ConfigurationState(prefixes: [values], revision: revision)))
+            case .interrupted(let error): take(.interrupted(error))
+            case .resumed: take(.resumed)
+            }
+        }
+    }
+
+    /// Separate watches deliver the parts of one transaction at different times. They therefore
+    /// only trigger a read of all prefixes at one revision.
+    private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async throws {
+        let (triggers, trigger) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        try await withThrowingDiscardingTaskGroup { group in
+            for index in prefixes.indices {
+                group.addTask {
+                    for try await update in updates(ofPrefix: index) {
+                        if case .interrupted(let error) = update {
+                            take(.interrupted(error))
+                        } else {
+                            trigger.yield()
+                        }
+                    }
+                }
+            }
+            for await _ in triggers {
+                do throws(KVClientError) {
+                    take(.state(try await read()))
+                } catch {
+                    // `outOfRange`: the revision was compacted between two prefixes.
+                    guard error.isRetryable || error.kind == .refused(.outOfRange) else {
+                        throw error
+                    }
+                    if error.isRetryable { take(.interrupted(error)) }
+                    try await Task.sleep(for: Self.retryPause)
+                    trigger.yield()
+                }
+            }
+        }
+    }
+
+    private func updates(ofPrefix index: Int) -> ConfigurationRange {
+        subscriptions.isEmpty
+            ? .plain(client.follow(.prefix(prefixes[index])))
+            : .subscriber(subscriptions[index].updates)
+    }
+
+    private func read() async throws(KVClientError) -> ConfigurationState {
+        var state = ConfigurationState(prefixes: [])
+        for prefix in prefixes {
+            var staged = StagedValues(revision: state.revision ?? 0)
+            if let subscriber = subscriptions.first?.identity {
+                // The subscription has already warned if rollouts are not readable.
+                staged = try await client.stagedValues(
+                    in: .prefix(prefix), as: subscriber, revision: staged.revision
+                ) { _ in }
+            }
+            var request = Etcd.RangeRequest.keys(.prefix(prefix))
+            request.revision = staged.revision
+            let response: Etcd.RangeResponse = try await client.range(request)
+            var values = PrefixValues(prefix: prefix)
+            values.replace(with: response.kvs + staged.pairs)
+            state.prefixes.append(values)
+            state.revision = staged.revision == 0 ? response.header.revision : staged.revision
+        }
+        return state
+    }
+
+    /// Prints a hint for each prefix that has no keys.
+    func noteEmptyPrefixes(of state: ConfigurationState) async {
+        for values in state.prefixes where values.values.isEmpty {
+            await SlashHint.note(for: values.prefix, client)
+        }
+    }
+
+    // MARK: - The cache file
+
+    /// The record that names the prefixes. No real key is empty.
+    private var cacheHeader: (key: String, value: [UInt8]) {
+        ("", Array(prefixes.joined(separator: [0x0a])))
+    }
+
+    /// Nil if there is no cache file for these prefixes.
+    func cachedState() -> ConfigurationState? {
+        guard let records = cache?.read(), let first = records.first, first == cacheHeader else {
+            return nil
+        }
+        var state = ConfigurationState(prefixes: prefixes.map(PrefixValues.init(prefix:)))
+        for (name, value) in records {
+            let key: [UInt8] = name.rawBytes
+            for index in prefixes.indices where key.starts(with: prefixes[index]) {
+                state.prefixes[index].values[key] = value
+            }
+        }
+        return state
+    }
+
+    func save(_ state: ConfigurationState) throws(FileError) {
+        try cache?.write(
+            [cacheHeader]
+                + state.prefixes.flatMap { $0.values.map { (String(rawBytes: $0), $1) } })
+    }
+}

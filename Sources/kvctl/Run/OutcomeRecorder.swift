@@ -1,0 +1,56 @@
+import FileAccess
+
+/// Reports to the cluster and writes the cache file, in order and in the background, so that
+/// neither delays a restart.
+struct OutcomeRecorder {
+    enum Outcome: Sendable {
+        case applied(ConfigurationState)
+        case failed(String, ConfigurationState)
+    }
+
+    /// Only the latest outcomes matter once the cluster is reachable again.
+    private static let maxPending: Int = 16
+
+    private let outcomes: AsyncStream<Outcome>.Continuation
+    private let task: Task<Void, Never>
+
+    init(_ source: ConfigurationSource) {
+        let (stream, outcomes) = AsyncStream<Outcome>.makeStream(
+            bufferingPolicy: .bufferingNewest(Self.maxPending))
+        self.outcomes = outcomes
+        task = Task {
+            for await outcome in stream { await Self.record(outcome, source) }
+            for subscription in source.subscriptions { await subscription.end() }
+        }
+    }
+
+    func record(_ outcome: Outcome) { outcomes.yield(outcome) }
+
+    /// Waits until all outcomes are recorded, or the task is cancelled.
+    func finish() async {
+        outcomes.finish()
+        await withTaskCancellationHandler {
+            await task.value
+        } onCancel: { [task] in
+            task.cancel()
+        }
+    }
+
+    private static func record(_ outcome: Outcome, _ source: ConfigurationSource) async {
+        switch outcome {
+        case .applied(let state):
+            guard let revision = state.revision else { return }
+            do throws(FileError) {
+                try source.save(state)
+            } catch {
+                Output.printError("cannot update the cache file: \(error)")
+            }
+            for subscription in source.subscriptions { await subscription.reportApplied(revision) }
+        case .failed(let reason, let state):
+            guard let revision = state.revision else { return }
+            for subscription in source.subscriptions {
+                await subscription.reportFailure(reason, at: revision)
+            }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+import KVClient
+import Synchronization
+
+/// What `kvctl run` reacts to, in order. Of several pending states, only the latest is kept.
+final class ProgramEvents: Sendable {
+    enum Event: Sendable {
+        /// `takeState` has a new state.
+        case changed
+        /// The cluster has become unreachable.
+        case interrupted(KVClientError)
+        /// The server has rejected the watch, as for a missing permission.
+        case rejected(any Error)
+        /// The program with this start number has exited.
+        case exited(start: Int)
+        /// The program has run for the minimum uptime since the change with this number.
+        case survived(change: Int)
+    }
+
+    private struct Pending {
+        var state: ConfigurationState?
+        var isInterrupted: Bool = false
+        var isFirst: Bool = true
+    }
+
+    /// A revoked permission may be granted again.
+    private static let pauseAfterRejection: Duration = .seconds(10)
+
+    let stream: AsyncStream<Event>
+    private let continuation: AsyncStream<Event>.Continuation
+    private let debounce: Duration?
+    private let pending: Mutex<Pending> = Mutex(Pending())
+
+    init(debounce: Duration?) {
+        (stream, continuation) = AsyncStream.makeStream()
+        self.debounce = debounce
+    }
+
+    func send(_ event: Event) { continuation.yield(event) }
+
+    /// Follows the source until the task is cancelled.
+    func follow(_ source: ConfigurationSource) async {
+        while !Task.isCancelled {
+            do {
+                try await source.follow(take)
+            } catch {
+                if !Task.isCancelled { send(.rejected(error)) }
+                try? await Task.sleep(for: Self.pauseAfterRejection)
+            }
+        }
+    }
+
+    func takeState() -> ConfigurationState? { pending.withLock { $0.state.take() } }
+
+    private func announceChange(after delay: Duration?) {
+        guard let delay else { return send(.changed) }
+        Task {
+            try await Task.sleep(for: delay)
+            send(.changed)
+        }
+    }
+
+    @Sendable
+    private func take(_ update: ConfigurationSource.Update) {
+        pending.withLock { pending in
+            let wasInterrupted: Bool = pending.isInterrupted
+            pending.isInterrupted = false
+            switch update {
+            case .interrupted(let error):
+                pending.isInterrupted = true
+                if !wasInterrupted { send(.interrupted(error)) }
+                return
+            case .state(let state):
+                if pending.state == nil { announceChange(after: pending.isFirst ? nil : debounce) }
+                (pending.state, pending.isFirst) = (state, false)
+            case .resumed: break
+            }
+            if wasInterrupted { Output.note("kvctl: the cluster is reachable again") }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+import ArgumentParser
+import ClientCommand
+import Glibc
+import KVClient
+import Settings
+
+/// `kvctl run`.
+struct RunCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run",
+        abstract: "Run a program with its configuration, and restart it on every change.",
+        usage: "kvctl run [<options>] <prefix> ... -- <program> [<argument> ...]",
+        discussion: """
+            The keys under each prefix become environment variables: "/shop/db/host" is DB_HOST. \
+            A later prefix overrides an earlier one. --env, --json and --dir also write the values \
+            to files. With --expand, a key named like application.yaml or .env contributes its \
+            settings instead of its text.
+
+            The program is restarted, or receives --signal, whenever the result changes. If the \
+            new values are invalid, or the cluster is unreachable, it keeps the previous ones.
+
+            INT, TERM, HUP, QUIT, USR1 and USR2 are forwarded to the program. When it exits, kvctl \
+            exits with its exit code. If kvctl is killed, the program is stopped too.
+
+              kvctl run /shared/ /shop/ -- ./shop
+              kvctl run /shop/ --expand --config-profile prod --cache shop.cache -- ./shop
+              kvctl run /nginx/ --dir conf.d --signal HUP -- nginx -g 'daemon off;'
+              kvctl run /shop/ --once -- ./migrate
+            """)
+
+    /// The values of `--signal`.
+    struct ReloadSignal: ExpressibleByArgument, Sendable {
+        private static let numbers: KeyValuePairs<String, Int32> = [
+            "HUP": SIGHUP, "INT": SIGINT, "QUIT": SIGQUIT, "TERM": SIGTERM, "USR1": SIGUSR1,
+            "USR2": SIGUSR2, "WINCH": SIGWINCH,
+        ]
+        static var allValueStrings: [String] { numbers.map(\.key) }
+
+        let number: Int32
+
+        init?(argument: String) {
+            let name = argument.uppercased().trimmingPrefix("SIG")
+            guard let known = Self.numbers.first(where: { $0.key == name || "\($0.value)" == name })
+            else { return nil }
+            number = known.value
+        }
+    }
+
+    private static let subscriberMinUptime: Duration = .seconds(5)
+
+    @Flag(help: "Read the configuration once, and ignore changes.")
+    var once: Bool = false
+
+    @Option(help: "Send this signal on a change, instead of restarting the program.")
+    var signal: ReloadSignal?
+
+    @Option(help: "For a restart, the time between TERM and KILL.")
+    var grace: DurationArgument = DurationArgument(.seconds(30))
+
+    @Option(help: "Wait this long after a change, and merge further changes into it.")
+    var debounce: DurationArgument?
+
+    @Option(
+        help: """
+            A change counts as applied once the program has run this long with it. If the program \
+            fails sooner, it is restarted with the previous values. (default: 5s with --as, else 0)
+            """)
+    var minUptime: DurationArgument?
+
+    @Option(
+        help: ArgumentHelp(
+            "Save the applied values here, and start from them if the cluster is unreachable.",
+            valueName: "file"),
+        completion: .file())
+    var cache: String?
+
+    @Flag(help: "Run the program even if no prefix has any keys.")
+    var allowEmpty: Bool = false
+
+    @Flag(help: "Set no environment variables, and only write the files.")
+    var noVariables: Bool = false
+
+    @OptionGroup var delivery: DeliveryOptions
+    @OptionGroup var registration: RegistrationOptions
+    @OptionGroup var globals: GlobalOptions
+
+    @Argument(
+        help: ArgumentHelp(
+            "The key prefixes, and after -- the program with its arguments.",
+            valueName: "prefix... -- program"))
+    private var operands: [String] = []
+
+    /// `ArgumentRewriting` leaves a `--` among the operands.
+    var prefixes: [String] { Array(operands.prefix { $0 != "--" }) }
+    var command: [String] { Array(operands.dropFirst(prefixes.count + 1)) }
+
+    func validate() throws {
+        if command.isEmpty { throw ValidationError("the program is missing; put it after --") }
+        if prefixes.isEmpty || prefixes.contains("") {
+            throw ValidationError("a prefix is missing or empty; name one, such as /shop/")
+        }
+        if cache == "" { throw ValidationError("--cache has an empty name") }
+        if once, signal != nil || debounce != nil {
+            throw ValidationError("--once ignores changes; omit --signal and --debounce")
+        }
+        if noVariables, !delivery.hasFiles {
+            throw ValidationError("--no-variables requires --env, --json or --dir")
+        }
+    }
+
+    var minimumUptime: Duration {
+        minUptime?.duration
+            ?? (delivery.subscriber == nil || once ? .zero : Self.subscriberMinUptime)
+    }
+
+    func run() async throws {
+        let client: KVClient = try globals.makeClient()
+        let source = try ConfigurationSource(
+            client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
+            subscriber: delivery.subscriber, cachePath: cache)
+        if signal != nil, !delivery.hasFiles {
+            Output.printError(
+                "warning: a running program's environment cannot change; with --signal, add --env, "
+                    + "--json or --dir")
+        }
+        // Servers use HUP to reload, and the JVM uses QUIT for a thread dump.
+        try await Supervisor.supervise(reloadSignals: [SIGHUP, SIGQUIT]) { supervisor in
+            var runner = ProgramRunner(self, client, source, supervisor)
+            return try await runner.run()
+        }
+    }
+}

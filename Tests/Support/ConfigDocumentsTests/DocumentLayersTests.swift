@@ -1,0 +1,129 @@
+import ConfigDocuments
+import Testing
+
+@Suite("Layers and profiles") struct DocumentLayersTests {
+    /// The settings that apply, sorted and separated by spaces.
+    private func settings(_ files: [String: String], _ profiles: String = "", layers: [String] = [])
+        throws -> String
+    {
+        let selection = LayerSelection(
+            profiles: profiles.split(separator: ",").map(String.init), files: layers)
+        let resolved = try DocumentLayers(files: files.keys.sorted(), selection: selection) {
+            try DocumentReader.read(
+                Array(try #require(files[$0]).utf8),
+                as: #require(DocumentFormat(fileName: $0.utf8)),
+                named: $0)
+        }
+        return resolved.layers.flatMap { $0.settings.settings() }.map { "\($0.name)=\($0.value)" }
+            .sorted().joined(separator: " ")
+    }
+
+    @Test(
+        "a profile file overrides its base, and an inactive one is not even read",
+        arguments: [
+            ["application.yml", "application-prod.yaml", "application-dev.yml"],
+            ["bootstrap.yml", "application-prod.yml", "bootstrap-anything.yml"],
+            ["appsettings.json", "appsettings.prod.json", "appsettings.Anything.json"],
+            ["config.json", "config.prod.json", "config-Development.json"],
+            ["default.json", "prod.json", "test.json"],
+        ])
+    func profileFiles(names: [String]) throws {
+        let files = [names[0]: #"{"a": 1, "b": 1}"#, names[1]: #"{"a": 2}"#, names[2]: "{"]
+        #expect(try settings(files) == "a=1 b=1")
+        #expect(try settings(files, "prod") == "a=2 b=1")
+    }
+
+    @Test(
+        "dotenv files apply in the order of their profiles",
+        arguments: [
+            ("", "A=0"), ("prod", "A=1"), ("local", "A=2"), ("local,prod", "A=3"),
+            ("prod,example", "A=4"), ("example,prod", "A=1"),
+        ])
+    func dotenv(profiles: String, expected: String) throws {
+        let files = [
+            ".env": "A=0", ".env.prod": "A=1", ".env.local": "A=2", ".env.prod.local": "A=3",
+            ".env.example": "A=4",
+        ]
+        #expect(try settings(files, profiles) == expected)
+    }
+
+    @Test("unrelated files all apply, unless layers are listed")
+    func unrelated() throws {
+        let files = [
+            "db.yaml": "a: 1", "db-pool.yaml": "a: 2", "load-test.yaml": "b: 3", "x.env": "A=4",
+        ]
+        #expect(try settings(files) == "A=4 a=1 a=2 b=3")
+        #expect(try settings(files, layers: ["db-pool.yaml", "db.yaml"]) == "a=1")
+        #expect(try settings(files, layers: ["db.yaml", "x.env", "absent.env"]) == "A=4")
+    }
+
+    @Test(
+        "maps merge, a list replaces a list, and Spring's spellings of a name are one setting",
+        arguments: [
+            ("l: [c]", "l[0]=c m.max-size=1 m.y=1"), ("l: []", "m.max-size=1 m.y=1"),
+            ("l: c,d", "l=c,d m.max-size=1 m.y=1"), ("l[0].x: c", "l[0].x=c m.max-size=1 m.y=1"),
+            ("m.maxSize: 2", "l[0]=a l[1]=b m.maxSize=2 m.y=1"),
+        ])
+    func merging(override: String, expected: String) throws {
+        let files = [
+            "application.yml": "l: [a, b]\nm: {max-size: 1, y: 1}", "application-p.yml": override,
+        ]
+        #expect(try settings(files, "p") == expected)
+    }
+
+    @Test("a .properties file overrides a YAML file of the same profile")
+    func formats() throws {
+        #expect(
+            try settings(["application.yml": "a: 1", "application.properties": "a=2"]) == "a=2")
+    }
+
+    @Test(
+        "a section applies if its profile expression holds",
+        arguments: [
+            ("prod", "prod", true), ("prod", "", false), ("default", "", true),
+            ("default", "prod", false), ("'!prod'", "", true), ("'!prod'", "prod", false),
+            ("a & b", "a", false), ("a & b", "b,a", true), ("a, b", "b", true),
+            ("[a, b]", "b", true),
+            ("a & (b | c)", "a,c", true), ("a & !(b | c)", "a,c", false),
+        ])
+    func conditions(expression: String, profiles: String, applies: Bool) throws {
+        for setting in ["spring.config.activate.on-profile", "spring:\n  profiles"] {
+            let files = ["shop.yml": "a: 1\n---\n\(setting): \(expression)\na: 2"]
+            #expect(try settings(files, profiles) == (applies ? "a=2" : "a=1"))
+        }
+    }
+
+    @Test("a malformed expression is an error", arguments: ["a & b | c", "(a", "a b", "a &"])
+    func malformed(expression: String) {
+        let error = #expect(throws: DocumentError.self) {
+            try settings([
+                "application.properties": "\nspring.config.activate.on-profile=\(expression)"
+            ])
+        }
+        #expect(error?.line == 2)
+    }
+
+    @Test(
+        "#--- separates sections, and next to a comment only before a condition",
+        arguments: [
+            ("#---\nDEV\na=2\n#---\nb=3", "a=1 b=3"), ("!--- \nDEV\na=2", "a=1"),
+            ("#---\n# development\nDEV\na=2", "a=1"), ("#---\nDEV\n# x\n#---\na=2", "a=1"),
+            ("#---\nDEV\n#---\n# x\na=2", "a=1"), ("#---\nDEV\n#----\na=2\n #---\nb=2", "a=1"),
+            ("#---\nspring.config.activate.on-cloud-platform=kubernetes\na=2", "a=1"),
+        ])
+    func separators(rest: String, expected: String) throws {
+        let text = "a=1\n" + rest.replacing("DEV", with: "spring.config.activate.on-profile=dev")
+        #expect(try settings(["application.properties": text]) == expected)
+    }
+
+    @Test("a Spring base file activates profiles and groups, and a selection replaces its choice")
+    func activation() throws {
+        let files = [
+            "application.yml": "spring.profiles: {active: dev, include: all, group.prod: [db]}",
+            "application-all.yml": "{a: all, b: all}", "application-dev.yml": "a: dev",
+            "application-prod.yml": "a: prod", "application-db.yml": "a: db",
+        ]
+        #expect(try settings(files).hasPrefix("a=dev b=all spring.profiles.active=dev "))
+        #expect(try settings(files, "prod").hasPrefix("a=db b=all spring.profiles.active=prod "))
+    }
+}

@@ -1,0 +1,42 @@
+# shellcheck shell=bash source=/dev/null
+source ./harness.sh
+
+single_member 1
+script shop <<'END'
+trap 'echo "reloaded $(cat live/http/port)"' HUP
+echo "started $HTTP_PORT ${DB_HOST-}"
+[ "$HTTP_PORT" != 0 ] || exit 1
+while :; do sleep 0.05; done
+END
+
+scenario() {
+    background run
+    eventually printed run "started 8080 db.internal"
+    kvctl put /shop/http/port 81
+    eventually printed run "started 81 db.internal"
+    stop run
+
+    background canary
+    eventually prints shop-1 kvctl rollout status
+    kvctl rollout start /shop/http/port 0 --to region=eu
+    eventually printed canary "restarting it with the previous values"
+    eventually prints "exit code 1" kvctl rollout status
+    kvctl rollout abort /shop/http/port
+    stop canary
+
+    background signal
+    eventually printed signal "started 81"
+    kvctl put /shop/http/port 82
+    eventually printed signal "reloaded 82"
+    stop signal
+
+    background watch
+    eventually printed watch "systemctl restart shop"
+    kvctl put /shop/http/port 83
+    eventually grep -x HTTP_PORT=83 /run/shop.env
+    stop watch
+
+    example expand
+    grep -qx 443 logs/expand
+}
+twice scenario

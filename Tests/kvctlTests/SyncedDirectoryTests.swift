@@ -1,0 +1,114 @@
+import ClientCommand
+import Foundation
+import Testing
+
+@testable import kvctl
+
+@Suite("The directory of --dir") final class SyncedDirectoryTests {
+    private let root = NSTemporaryDirectory() + "synced-\(UUID())"
+
+    deinit { try? FileManager.default.removeItem(atPath: root) }
+
+    @discardableResult
+    private func write(_ keys: [String: String], to directory: inout SyncedDirectory) throws
+        -> [String]
+    {
+        var values = PrefixValues(prefix: [])
+        for (key, value) in keys { values.values[Array(key.utf8)] = Array(value.utf8) }
+        var warnings: [String] = []
+        try directory.write(SyncedDirectory.files(for: [values], warnings: &warnings))
+        return warnings
+    }
+
+    /// The visible files. An empty directory is listed with a slash, and a broken link as "broken".
+    private func files(in folder: String = "") throws -> [String: String] {
+        let names = try FileManager.default.contentsOfDirectory(atPath: "\(root)/\(folder)")
+        var found: [String: String] = names.isEmpty ? [folder: ""] : [:]
+        for name in names where !name.hasPrefix("..") {
+            if let inner = try? files(in: "\(folder)\(name)/") {
+                found.merge(inner) { $1 }
+            } else {
+                found[folder + name] =
+                    (try? String(contentsOfFile: "\(root)/\(folder)\(name)", encoding: .utf8))
+                    ?? "broken"
+            }
+        }
+        return found
+    }
+
+    private func create(_ name: String, _ text: String) throws {
+        try text.write(toFile: "\(root)/\(name)", atomically: true, encoding: .utf8)
+    }
+
+    @Test("the files follow the keys, also when a file becomes a directory and back")
+    func changes() throws {
+        var directory = SyncedDirectory(root)
+        for keys in [["a": "1", "d/e/f": "2"], ["a/b": "3", "d": "4"], ["a": "5"], [:]] {
+            try write(keys, to: &directory)
+            #expect(try files() == keys)
+        }
+        try write(["a": "1", "a/b": "2", "../x": "3"], to: &directory)
+        #expect(try files() == ["a/%value": "1", "a/b": "2", "%2E%2E/x": "3"])
+    }
+
+    @Test("a reader that has resolved ..data keeps seeing one version")
+    func snapshot() throws {
+        var directory = SyncedDirectory(root)
+        try write(["a": "1", "b": "1"], to: &directory)
+        let version = try FileManager.default.destinationOfSymbolicLink(atPath: root + "/..data")
+        try write(["a": "2"], to: &directory)
+        #expect(try files(in: version + "/") == ["\(version)/a": "1", "\(version)/b": "1"])
+    }
+
+    @Test("a restart removes the files of keys that were deleted meanwhile, and no others")
+    func restart() throws {
+        var directory = SyncedDirectory(root)
+        try write(["a": "1", "d/b": "2"], to: &directory)
+        try create("d/mine", "x")
+        // Copy the directory, because the first writer's cleanup task still holds the lock.
+        try FileManager.default.copyItem(atPath: root, toPath: root + "-copy")
+        try FileManager.default.removeItem(atPath: root)
+        try FileManager.default.moveItem(atPath: root + "-copy", toPath: root)
+        directory = SyncedDirectory(root)
+        try write(["c": "3"], to: &directory)
+        #expect(try files() == ["c": "3", "d/mine": "x"])
+    }
+
+    @Test("another file in the way changes nothing, and an identical one is taken over")
+    func conflicts() throws {
+        var directory = SyncedDirectory(root)
+        try write(["a": "1", "d/b": "1"], to: &directory)
+        try create("mine", "x")
+        try create("d/mine", "x")
+        let before = try files()
+        for key in ["mine", "mine/below", "d"] {
+            let failure = #expect(throws: CommandFailure.self) {
+                try write(["a": "2", key: "y"], to: &directory)
+            }
+            #expect(failure?.text.contains("is in the way") == true)
+            #expect(try files() == before)
+        }
+        try write(["mine": "x"], to: &directory)
+        try write(["mine": "y"], to: &directory)
+        #expect(try files() == ["mine": "y", "d/mine": "x"])
+    }
+
+    @Test("a second writer is rejected, and a removed directory is created again")
+    func ownership() throws {
+        var (first, second) = (SyncedDirectory(root), SyncedDirectory(root))
+        try write(["a": "1"], to: &first)
+        #expect(throws: CommandFailure.self) { try write(["a": "2"], to: &second) }
+        try FileManager.default.removeItem(atPath: root)
+        try write(["a": "1"], to: &first)
+        #expect(try files() == ["a": "1"])
+    }
+
+    @Test("keys with reserved names get a warning instead of a file")
+    func reserved() throws {
+        var directory = SyncedDirectory(root)
+        let long = String(repeating: "x/", count: 600) + "y"
+        let keys = ["..data/x": "", "..martlet-1": "", "a/.GIT/config": "", long: "", "b": "1"]
+        #expect(try write(keys, to: &directory).count == 4)
+        #expect(try files() == ["b": "1"])
+    }
+}
