@@ -142,9 +142,9 @@ struct SubscriberView {
             }.map { DeliveredRollout(prefix: $0.rollout.prefix, revision: $0.revision) })
     }
 
-    /// The revision of the newest value or rollout that was visible, or of the stable values if that
-    /// is higher. A widened or retried rollout thus arrives with a revision of its own, and a report
-    /// for the stable values before it is not taken for a report on the staged ones.
+    /// The revision of the newest value or rollout that was visible, or of the stable values if
+    /// that is higher. A widened or retried rollout thus arrives with a revision of its own, and a
+    /// report on the stable values before it is not taken for one on the staged values.
     var newestRevision: Int64 { max(revision, newestValue) }
 
     /// Returns the changes since the last call, sorted by key. A value that only moved from staged

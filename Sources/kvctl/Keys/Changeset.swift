@@ -49,8 +49,8 @@ struct Changeset<Item> {
             }
         }
         let cause: String =
-            "\(Words.count(items.count, "key")) with \(Printer.size(Int64(bytes))) exceed the server's "
-            + limit.rawValue
+            "\(Words.count(items.count, "key")) with \(Printer.size(Int64(bytes))) exceed the "
+            + "server's \(limit.rawValue)"
         guard !mustBeAtomic else {
             throw CommandFailure(
                 "the change cannot be atomic, so nothing was written: \(cause). Change fewer keys "

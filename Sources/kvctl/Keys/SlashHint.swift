@@ -67,15 +67,14 @@ struct SlashHint {
         func place(_ name: [UInt8]) -> KeyRange {
             end == 0 ? .key(name) : .prefix(Array(name.dropLast(key.count - end - 1)))
         }
-        let hints: SlashHint = SlashHint(client)
-        guard await hints.count(place(twin)) > 0 else { return }
+        // The twin comes last, because the server logs a read that the caller may not make.
         var request: Etcd.RangeRequest = .keys(place(key))
         (request.keysOnly, request.serializable, request.limit) = (true, true, 2)
-        guard let own = try? await client.range(request).kvs, own.map(\.version) == [1] else {
-            return
-        }
-        let kind: String = end == 0 ? "" : "the first key under \(quoted(place(key).start)), "
-        note("created \(kind)\(quoted(key)); did you mean \(quoted(twin))?")
+        guard let own = try? await client.range(request).kvs, own.map(\.version) == [1],
+            await SlashHint(client).count(place(twin)) > 0
+        else { return }
+        let role: String = end == 0 ? "" : " as the first key under \(quoted(place(key).start))"
+        note("created \(quoted(key))\(role); did you mean \(quoted(twin))?")
     }
 
     static func note(_ hint: String?) {
@@ -109,9 +108,8 @@ struct SlashHint {
     private func hint(
         for name: [UInt8], _ relation: String = "starts with", ranges: ([UInt8]) -> [KeyRange]
     ) async -> String? {
-        // The twin comes first, because it is usually empty and so cheaper to count.
-        guard let twin = Self.twin(of: name), let found = await describe(ranges(twin)),
-            await describe(ranges(name)) == nil
+        guard let twin = Self.twin(of: name), await describe(ranges(name)) == nil,
+            let found = await describe(ranges(twin))
         else { return nil }
         return
             "no key \(relation) \(Self.quoted(name)); did you mean \(Self.quoted(twin)) (\(found))?"

@@ -146,12 +146,12 @@ struct RolloutCommand: AsyncParsableCommand {
             let doubt: String = failure ?? wait.progress.summary
             guard !requireApplied else {
                 throw CommandFailure(
-                    "cannot promote: \(doubt). See kvctl rollout status \(prefix.shellQuoted) --wait"
-                )
+                    "cannot promote: \(doubt). See kvctl rollout status "
+                        + "\(prefix.shellQuoted) --wait")
             }
             Output.note(
-                "kvctl: warning: \(doubt). Promoting anyway; --wait or --require-applied prevents this"
-            )
+                "kvctl: warning: \(doubt). Promoting anyway; --wait or --require-applied "
+                    + "prevents this")
         }
 
         func run() async throws {

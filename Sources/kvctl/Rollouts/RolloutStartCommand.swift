@@ -122,8 +122,8 @@ extension RolloutCommand {
             }
             guard !plan.changes.isEmpty else {
                 throw CommandFailure(
-                    "the files in \(directory) match the stable values, so the rollout was not started"
-                )
+                    "the files in \(directory) match the stable values, so the rollout was not "
+                        + "started")
             }
             ImportCommand.show(plan.changes, globals.printer)
             if plan.unchangedCount > 0 {
@@ -134,9 +134,9 @@ extension RolloutCommand {
             if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }) {
                 let key: String = String(rawBytes: other.key)
                 throw CommandFailure(
-                    "a rollout covers only the keys under \(key)/, not \(key) itself; remove the file "
-                        + "\(String(rawBytes: other.file ?? [])), and change that key with kvctl put"
-                )
+                    "a rollout covers only the keys under \(key)/, not \(key) itself; remove the "
+                        + "file \(String(rawBytes: other.file ?? [])), and change that key with "
+                        + "kvctl put")
             }
             try await rollouts.start(rollout) { try await stage(plan, if: $0, client) }
             return plan.changes
@@ -158,8 +158,8 @@ extension RolloutCommand {
             for failure in Set(failures).sorted() { Output.printError(failure) }
             guard failures.isEmpty else {
                 throw CommandFailure(
-                    "could not stage \(Words.count(failures.count, "value")), so the rollout was not started"
-                )
+                    "could not stage \(Words.count(failures.count, "value")), so the rollout was "
+                        + "not started")
             }
         }
     }

@@ -35,8 +35,8 @@ enum StagedOverrides {
             let effect: String =
                 entry.isStopped
                 ? "a stopped rollout has staged \(names), which a retry would override"
-                : "a rollout overrides \(names): its subscribers (\(entry.rollout.target)) keep the "
-                    + "staged value"
+                : "a rollout overrides \(names): its subscribers (\(entry.rollout.target)) keep "
+                    + "the staged value"
             Output.note(
                 "kvctl: warning: \(effect). It can be promoted only if the values agree; to end it: "
                     + "kvctl rollout abort \(String(rawBytes: entry.rollout.prefix).shellQuoted)")

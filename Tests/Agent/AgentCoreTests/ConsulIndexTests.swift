@@ -140,6 +140,9 @@ struct ConsulKeyTests {
                             && ($0.end.map { bytes.lexicographicallyPrecedes($0) } ?? true)
                     }
                     #expect(exposed.contains(bytes) == isExposed)
+                    if key.hasPrefix(prefix), !isExposed {
+                        #expect(!exposed.containsAll(under: Array(prefix.utf8)), "\(prefix)")
+                    }
                     #expect(
                         count == (isExposed && key.hasPrefix(prefix) ? 1 : 0), "\(prefix) \(key)")
                 }

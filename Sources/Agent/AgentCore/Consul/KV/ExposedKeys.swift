@@ -42,6 +42,11 @@ struct ExposedKeys: Sendable {
         allowed.contains(where: key.starts) && !hidden.contains(where: key.starts)
     }
 
+    /// Whether every key that begins with a prefix is exposed.
+    func containsAll(under prefix: [UInt8]) -> Bool {
+        contains(prefix) && !hidden.contains { $0.starts(with: prefix) }
+    }
+
     /// The exposed keys that begin with a prefix, in ascending order.
     func intervals(under prefix: [UInt8]) -> [Interval] {
         let roots =

@@ -65,7 +65,11 @@ actor KVQueries {
         let wait: @Sendable () async -> Void = {
             await reading.nextChange.wait(until: options.deadline)
         }
-        guard let subscriptions else { return await wait() }
+        // An operator would wait in vain for a client to apply a staged key that is hidden from it.
+        guard let subscriptions,
+            selection.kind == .key
+                || selection.kind == .tree && store.exposed.containsAll(under: selection.key)
+        else { return await wait() }
         await subscriptions.whileWaiting(
             on: selection, having: reading.snapshot, index: reading.index, wait)
     }

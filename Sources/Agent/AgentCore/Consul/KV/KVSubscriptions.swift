@@ -46,8 +46,7 @@ actor KVSubscriptions {
         _ wait: @Sendable () async -> Void
     ) async {
         let status: Status = Status(index: index, rollouts: snapshot.staged.rollouts)
-        guard selection.kind != .names,
-            var subscription = subscriptions[selection] ?? subscribe(selection, status)
+        guard var subscription = subscriptions[selection] ?? subscribe(selection, status)
         else { return await wait() }
         // Reads can finish out of order.
         if snapshot.revision >= subscription.readRevision {
