@@ -100,6 +100,7 @@ struct RoleCommand: AsyncParsableCommand {
             ) { client throws(KVClientError) in
                 try await client.roleGrantPermission(role.text, access.type, keys.range)
             }
+            await keys.noteNoMatch(try globals.makeClient())
         }
     }
 

@@ -38,6 +38,7 @@ struct SpaceCommand: AsyncParsableCommand {
             progress.show("\(total.keyCount) keys read, \(Printer.size(total.byteCount))")
         }
         progress.finish()
+        if sizes.total.keyCount == 0 { await SlashHint.note(for: prefix.rawBytes, client) }
         let (entries, rest) = sizes.largest(Self.prefixCount)
         let prefixes = PrefixReport(
             total: sizes.total, entries: entries, rest: rest, revision: revision)
