@@ -3,6 +3,7 @@ name: martlet
 
 x-member: &member
   image: martlet:0.4.0
+  pull_policy: never
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -24,6 +25,8 @@ x-settings: &settings
 services:
   n1:
     <<: *member
+    # This builds the image that all three use.
+    build: .
     environment:
       <<: *settings
       MARTLET_NAME: n1

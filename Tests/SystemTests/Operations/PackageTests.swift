@@ -30,28 +30,36 @@ struct PackageTests {
         return unpacked
     }
 
+    private static let units =
+        "martlet-backup.timer martlet-backup.service kvagent.service martlet.service"
+
     @Test(
-        "an upgrade restarts the member and the agent, and removal stops them",
+        "an upgrade restarts the member and the agent, and removal stops them, if policy-rc.d allows",
         arguments: [
-            (["postinst", "configure", "0.0.1"], "try-restart martlet.service kvagent.service"),
-            (
-                ["prerm", "remove"],
-                "--no-reload disable --now martlet-backup.timer martlet-backup.service kvagent.service martlet.service"
-            ),
-            (["postinst", "configure"], ""), (["prerm", "upgrade", "0.2.0"], ""),
-        ])
-    func maintainerScripts(arguments: [String], expected: String) throws {
-        let path = Self.root.appendingPathComponent("Packaging/maintainer/\(arguments[0])").path
-        // Functions replace the commands that would change this machine.
+            (["postinst", "configure", "0.0.1"], ["try-restart martlet.service kvagent.service"]),
+            (["prerm", "remove"], ["stop \(units)", "--no-reload disable \(units)"]),
+            (["postinst", "configure"], []), (["prerm", "upgrade", "0.2.0"], []),
+        ], [true, false])
+    func maintainerScripts(step: (arguments: [String], calls: [String]), isAllowed: Bool) throws {
+        let path = Self.root.appendingPathComponent("Packaging/maintainer/\(step.arguments[0])")
+            .path
+        // Functions and scripts replace the commands that would change this machine.
         let script =
-            "getent() { :; }; install() { :; }; systemctl() { echo \"systemctl $*\"; }\n"
+            """
+            export DPKG_ROOT=$(mktemp -d); trap 'rm -r "$DPKG_ROOT"' EXIT
+            mkdir -p "$DPKG_ROOT/usr/sbin"; cd "$DPKG_ROOT/usr/sbin"; PATH=$PWD:$PATH
+            printf '#!/bin/sh\\necho "$*"' > systemctl
+            printf '#!/bin/sh\\nexit \(isAllowed ? 0 : 101)' > policy-rc.d
+            chmod +x systemctl policy-rc.d; getent() { :; }; install() { :; }
+
+            """
             + (try String(contentsOfFile: path, encoding: .utf8))
             .replacing("/run/systemd/system", with: "/")
-        let result = try run("sh", ["-c", script] + arguments)
-        let calls = result.output.split(separator: "\n").filter {
-            $0.hasPrefix("systemctl") && $0.contains(".service")
-        }
-        #expect(result.code == 0 && calls.joined().dropFirst("systemctl ".count) == expected)
+        let result = try run("sh", ["-c", script] + step.arguments)
+        let calls = result.output.split(separator: "\n").filter { $0.contains(".service") }
+        #expect(result.code == 0, "\(result.errors)")
+        #expect(
+            calls.map { String($0) } == step.calls.filter { isAllowed || $0.contains("disable") })
     }
 
     @Test("has working settings, units, manual pages and completions")
