@@ -71,8 +71,8 @@ package enum FileIO {
     package static func withPath<Result>(
         _ path: [UInt8], _ body: (UnsafePointer<CChar>) -> Result
     ) -> Result {
-        (path.map { CChar(bitPattern: $0) } + [0]).withUnsafeBufferPointer { buffer in
-            guard let start = buffer.baseAddress else {
+        (path + [0]).withUnsafeBytes { buffer in
+            guard let start = buffer.assumingMemoryBound(to: CChar.self).baseAddress else {
                 preconditionFailure("a null-terminated path is never empty")
             }
             return body(start)
