@@ -28,15 +28,26 @@ extension KVClient {
     public func pages(
         _ request: Etcd.RangeRequest, _ page: (Etcd.RangeResponse) async throws -> Void
     ) async throws {
-        precondition(request.limit > 0, "paging requires a limit above 0")
-        var request = request
-        while true {
-            let response = try await range(request)
-            try await page(response)
-            guard response.more, let last = response.kvs.last else { return }
-            if request.revision == 0 { request.revision = response.header.revision }
-            request.key = last.key + [0]
-        }
+        var scan = RangeScan(self, request, mayStream: false)
+        while let response = try await scan.nextResponse() { try await page(response) }
+    }
+
+    /// Reads a range of any size in key order at one revision, and returns that revision.
+    ///
+    /// It uses `RangeStream` if the server has it, and pages otherwise. It continues at another
+    /// endpoint after a failure, and holds about a megabyte at a time.
+    ///
+    /// - Parameters:
+    ///   - range: the keys to read.
+    ///   - revision: 0 for the latest.
+    ///   - take: receives the next pairs.
+    @discardableResult
+    public func scan(
+        _ range: KeyRange, revision: Int64 = 0, _ take: ([Etcd.KeyValue]) async throws -> Void
+    ) async throws -> Int64 {
+        var scan = RangeScan(self, range, revision: revision)
+        while let pairs = try await scan.next() { try await take(pairs) }
+        return scan.request.revision
     }
 
     /// Reads several ranges at one revision.
@@ -58,19 +69,10 @@ extension KVClient {
     ) async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
         var request = Etcd.RangeRequest.keys(range)
         request.limit = 5_000
+        var scan = RangeScan(self, request)
         var pairs: [Etcd.KeyValue] = []
-        var revision: Int64 = 0
-        do {
-            try await pages(request) { page in
-                pairs += page.kvs
-                // All pages are read at the first page's revision, although later headers may be
-                // newer.
-                if revision == 0 { revision = page.header.revision }
-            }
-        } catch {
-            throw error as? KVClientError ?? .cancelledByCaller
-        }
-        return (pairs, revision)
+        while let part = try await scan.next() { pairs += part }
+        return (pairs, scan.request.revision)
     }
 
     /// Writes one key, with all options of the API.

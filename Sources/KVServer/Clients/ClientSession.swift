@@ -163,7 +163,14 @@ extension ClientSession: RangeStreamingCaller {
         let call = UnaryRequestTag(bits: tag)
         outbox.requestObserver.responded(call, of: self, context)
         traffic.sentBytes &+= UInt64(message.count)
-        connection.sendUnary(call.stream, message)
+        if call.method == .rangeStream {
+            for part in RangeStream.messages(of: message) {
+                connection.sendMessage(call.stream, part)
+            }
+            connection.finish(call.stream, .ok)
+        } else {
+            connection.sendUnary(call.stream, message)
+        }
         outbox.add(self)
     }
 

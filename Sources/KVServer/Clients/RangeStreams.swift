@@ -41,6 +41,8 @@ final class RangeStreams {
     private struct Open {
         var outlet: Outlet
         let isSorted: Bool
+        /// Whether each chunk is a message of a `RangeStream`.
+        let isStream: Bool
         let startedAt: NIODeadline
         let deadline: NIODeadline
         /// Whether a step of this range is queued or running.
@@ -50,7 +52,7 @@ final class RangeStreams {
     /// Called with nil when the whole range has been passed to the connection, or with the failure.
     var ended: ((RequestID, RequestFailure?) -> Void)?
 
-    /// Called with the size of a response before its bytes are sent.
+    /// Called with the size of a message before its bytes are sent.
     var measured: ((RequestID, Int) -> Void)?
 
     /// Called after a chunk of a range has been passed to the connection.
@@ -104,16 +106,19 @@ final class RangeStreams {
     /// Starts sending a range in chunks. `ended` is called when it completes or fails.
     func start(
         _ request: RequestID, _ range: LargeResponse, on view: StoreView, to stream: StreamID,
-        of connection: any ClientConnection, timeoutMicroseconds: Microseconds?
+        of connection: any ClientConnection, timeoutMicroseconds: Microseconds?,
+        asStream isStream: Bool = false
     ) {
+        var range: LargeResponse = range
+        if isStream { range.beginStream() }
         let now = loop.now
         let timeout = timeoutMicroseconds.map { TimeAmount.microseconds(Int64($0)) }
         open[request] = Open(
             outlet: Outlet(connection: connection, stream: stream, progressAt: now),
-            isSorted: range.isSorted, startedAt: now,
+            isSorted: range.isSorted, isStream: isStream, startedAt: now,
             deadline: timeout.map { now + $0 } ?? .distantFuture)
         viewTakenAt = now
-        thread.submit { $0.start(request, range, on: view) }
+        thread.submit { [range] in $0.start(request, range, on: view) }
         queueStep(request)
         scheduleSweep()
     }
@@ -210,7 +215,12 @@ final class RangeStreams {
         case .success(.measuring): queueStep(request)
         case .success(.measured(let byteCount)): begin(request, range, byteCount)
         case .success(.bytes(let bytes, let isLast)):
-            range.outlet.connection.continueMessage(range.outlet.stream, bytes)
+            if !range.isStream {
+                range.outlet.connection.continueMessage(range.outlet.stream, bytes)
+            } else if !bytes.isEmpty {
+                measured?(request, bytes.count)
+                range.outlet.connection.sendMessage(range.outlet.stream, bytes)
+            }
             if isLast { return startDraining(request, range.outlet) }
             range.outlet.connection.flush()
             buffered?(request)

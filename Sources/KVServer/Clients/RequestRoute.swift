@@ -4,7 +4,7 @@ import Replica
 
 /// The handler for an RPC method. Methods without a handler return UNIMPLEMENTED.
 enum RequestRoute {
-    /// Served by the replica, with one response per request.
+    /// Served by the replica, with one response per request. `RangeStream` splits it.
     case replica(ClientRequest.Kind)
     /// Served immediately from the member's local status.
     case local(LocalRequest)
@@ -21,7 +21,7 @@ enum RequestRoute {
 
     init?(_ method: RPCMethod) {
         switch method {
-        case .range: self = .replica(.range)
+        case .range, .rangeStream: self = .replica(.range)
         case .put: self = .replica(.put)
         case .deleteRange: self = .replica(.deleteRange)
         case .txn: self = .replica(.txn)
@@ -61,7 +61,7 @@ enum RequestRoute {
         case .snapshot: self = .snapshot
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             self = .coordination
-        case .rangeStream, .downgrade:
+        case .downgrade:
             return nil
         }
     }

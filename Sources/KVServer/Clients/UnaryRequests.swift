@@ -34,6 +34,13 @@ struct UnaryRequests {
             let detail = "\"\(invalid)\" is not of the form http://HOST:PORT or https://HOST:PORT"
             return session.reject(stream, RequestFailure(.invalidMemberURLs, detail: detail))
         }
+        if tag.method == .rangeStream, let request = try? RangeRequest(decoding: message[...]) {
+            do throws(EtcdError) {
+                try RangeStream.check(request)
+            } catch {
+                return session.reject(stream, RequestFailure(error))
+            }
+        }
         let call = UnaryRequestTag(
             stream, tag.method, began: session.connection.lastReadNanoseconds)
         let request = replica.call(
@@ -114,7 +121,8 @@ final class RangeRequests {
         session.account.reserve(RangeStreams.chunkBytes)
         streams.start(
             range.request, range.range, on: range.view, to: call.stream, of: session.connection,
-            timeoutMicroseconds: range.timeoutMicroseconds)
+            timeoutMicroseconds: range.timeoutMicroseconds,
+            asStream: call.method == .rangeStream)
     }
 
     /// Cancels a range. Returns nil if the request has no open range.

@@ -13,7 +13,7 @@ enum RequestSummary {
     ///   omitted.
     static func text(of method: RPCMethod, _ message: [UInt8]) -> String {
         switch method {
-        case .range, .deleteRange: range(message[...]) ?? ""
+        case .range, .rangeStream, .deleteRange: range(message[...]) ?? ""
         case .put: key(message[...], field: 1) ?? ""
         case .txn: txn(message)
         case .leaseGrant, .leaseRevoke, .leaseTimeToLive:

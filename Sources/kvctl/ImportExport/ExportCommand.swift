@@ -70,9 +70,8 @@ struct ExportCommand: AsyncParsableCommand {
             write(kv, KeyPathMapping.path(ofKey: Array(kv.key.dropFirst(source.start.count))))
         }
         if let own = source.own { write(own, [KeyPathMapping.ownValue]) }
-        let reader = PairReader(client, .prefix(source.start), revision: source.revision)
         var progress = ProgressLine()
-        _ = try await reader.read { pairs in
+        try await client.scan(.prefix(source.start), revision: source.revision) { pairs in
             for kv in pairs { write(staged.removeValue(forKey: kv.key) ?? kv) }
             progress.show("\(count) keys exported")
         }

@@ -10,7 +10,8 @@ struct DirectoryListing {
 
     init(_ client: KVClient, prefix: [UInt8]) {
         lister = DirectoryLister(prefix: prefix)
-        scan = RangeScan(client, KeyDirectory.keys(prefix, pageKeys: Self.minKeys))
+        scan = RangeScan(
+            client, KeyDirectory.keys(prefix, pageKeys: Self.minKeys), mayStream: false)
     }
 
     /// Passes the names to `take` in order, all read at one revision.

@@ -71,7 +71,7 @@ struct SpaceSurvey {
     ) async throws -> (sizes: PrefixSizes, revision: Int64) {
         var request = Etcd.RangeRequest.keys(.prefix(prefix))
         request.limit = Self.firstPageKeys
-        var scan = RangeScan(client, request)
+        var scan = RangeScan(client, request, mayStream: false)
         var sizes = PrefixSizes(prefix: prefix)
         while true {
             let started = ContinuousClock.now

@@ -21,10 +21,9 @@ struct StateReader {
         var triesLeft = Self.tries
         while true {
             var pairs: [Etcd.KeyValue] = []
-            let reader = PairReader(client, range)
             triesLeft -= 1
             do {
-                let revision = try await reader.read { pairs += $0 }
+                let revision = try await client.scan(range) { pairs += $0 }
                 return tracker.replace(with: pairs, revision: revision)
             } catch let error as KVClientError
                 where error.kind == .refused(.outOfRange) && triesLeft > 0

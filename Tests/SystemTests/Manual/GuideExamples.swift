@@ -90,10 +90,8 @@ struct GuideExamples: Sendable {
 
     func pages(_ client: KVClient) async throws {
         // [many keys]
-        var request = Etcd.RangeRequest.keys(.prefix("config/"))
-        request.limit = 1_000
-        try await client.pages(request) { page in
-            for pair in page.kvs { print(pair.keyText) }
+        try await client.scan(.prefix("config/")) { pairs in
+            for pair in pairs { print(pair.keyText) }
         }
         // [end]
     }

@@ -4,7 +4,8 @@ import EtcdWire
 ///
 /// Every later view has the same data at the range's revision, until a compaction passes it. Each
 /// step may therefore read from a different view, and no view is held while a client is slow. The
-/// range is scanned twice, because the response's length must precede its first byte.
+/// range is scanned twice, because the response's length must precede its first byte. A
+/// `RangeStream` needs only one pass.
 public struct LargeRange: Sendable {
     /// The result of one step.
     public enum Step: Sendable {
@@ -12,7 +13,7 @@ public struct LargeRange: Sendable {
         case measuring
         /// The size of the `RangeResponse`. The following steps return its bytes.
         case measured(byteCount: Int)
-        /// The next bytes of the response.
+        /// The next bytes of the response. For a `RangeStream`, one whole message or nothing.
         case bytes([UInt8], isLast: Bool)
     }
 
@@ -21,6 +22,8 @@ public struct LargeRange: Sendable {
         /// The header comes next.
         case measured
         case encoding
+        /// The single pass of a `RangeStream`.
+        case streaming
         case finished
     }
 
@@ -102,6 +105,7 @@ public struct LargeRange: Sendable {
         case .measured, .encoding:
             if options.isStreamable { return encode(on: view, visits: visits, bytes: bytes) }
             return encodeSorted(bytes: bytes)
+        case .streaming: return stream(on: view, visits: visits, bytes: bytes)
         case .finished: preconditionFailure("a range was advanced after its last bytes")
         }
     }
@@ -136,6 +140,48 @@ public struct LargeRange: Sendable {
             return version
         }
         return head.version(at: revision)
+    }
+
+    // MARK: - RangeStream
+
+    /// Call before the first step, for a request that has passed `RangeStream.check`.
+    mutating func beginStream() {
+        precondition(phase == .measuring && count == 0 && !isSorted, "the range cannot be streamed")
+        phase = .streaming
+    }
+
+    private mutating func stream(on view: StoreView?, visits: Int, bytes: Int) -> Step {
+        var out: [UInt8] = []
+        let message: WireWriter.OpenMessage = RangeStreamResponse.begin(to: &out)
+        let before: Int = selected
+        let next: [UInt8]?
+        if hasAll(more: more, found: 0) {
+            next = countRest(on: view, visits: visits)
+        } else {
+            let most: Int = before == 0 ? RangeStream.firstMessagePairs : .max
+            if before > 0 { out.reserveCapacity(bytes + bytes / 8) }
+            var (count, selected, more) = (count, selected, more)
+            next = visit(
+                on: view, visits: visits,
+                isEnough: { out.count >= bytes || selected == most || hasAll(more: more, found: 0) }
+            ) { version in
+                count += 1
+                guard selected < limit else { return more = true }
+                selected += 1
+                version.appendKeyValue(2, keysOnly: keysOnly, to: &out)
+            }
+            (self.count, self.selected, self.more) = (count, selected, more)
+        }
+        if let next {
+            rest.start = next[...]
+            guard selected > before else { return .bytes([], isLast: false) }
+        } else {
+            header.appendField(to: &out)
+            RangeResponse.appendTail(more: more && limit > 0, count: count, to: &out)
+            phase = .finished
+        }
+        WireWriter.endMessage(message, to: &out)
+        return .bytes(out, isLast: phase == .finished)
     }
 
     // MARK: - The first pass

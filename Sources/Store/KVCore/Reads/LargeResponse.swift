@@ -108,6 +108,13 @@ public struct LargeResponse: Sendable {
         parts.append(.bytes(bytes))
     }
 
+    /// Makes the response of a single range produce the messages of a `RangeStream`.
+    public mutating func beginStream() {
+        precondition(parts.count == 1 && ranges.count == 1, "only a range can be streamed")
+        ranges[0].beginStream()
+        isMeasured = true
+    }
+
     /// Whether a later step reads from a view.
     var needsView: Bool { rangesNeedingView > 0 }
 
