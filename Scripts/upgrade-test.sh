@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Upgrades a real cluster from each released commit to this checkout under load: two members, both
-# back, then all three. If that raises the cluster version, the release must be rejected from then
-# on. Every acknowledged write must be there in the end, and all members must hold the same data.
+# back, all three with the cluster version held, all back, and all three for good. If that raises the
+# cluster version, the release must be rejected from then on. Every acknowledged write must be there
+# in the end, and all members must hold the same data.
 # Each build takes about 10 minutes the first time.
 #   Scripts/upgrade-test.sh [--bin DIR] [--base-port PORT] [COMMIT[=DIR]...]
 # COMMIT selects a release (default: all), and DIR is a directory with its prebuilt kvserver.
@@ -82,6 +83,21 @@ await() {
     return 1
 }
 
+# Upgrades all members while one of them holds the cluster version, and rolls all of them back.
+hold_and_roll_back() {
+    local version=${versions[$1]} node
+    MARTLET_MAX_CLUSTER_VERSION=$version MARTLET_SNAPSHOT_COUNT=20 roll "this checkout, held at $version" "$new" 1
+    MARTLET_SNAPSHOT_COUNT=20 roll "this checkout" "$new" 2 3
+    # Each member leads once, and writes a snapshot that the release must read.
+    for node in 1 2 3; do
+        kvctl move-leader "$(kvctl member list | sed -n "s/, started, n$node, .*//p")" >/dev/null
+        for _ in $(seq 25); do kvctl lease grant 600 >/dev/null; done
+    done
+    kvctl endpoint status -w json | grep -o '"clusterVersion":[0-9]*' | sort -u | grep -x ".*:$version"
+    roll "$1" "$folder/released" 3 2 1
+    [ "$(kvctl lease list | grep -c '^[0-9a-f]*$')" = 75 ]
+}
+
 expect_rejection() {
     await "cluster version raised to $newest"
     cluster "$new" stop 1 >/dev/null
@@ -116,6 +132,7 @@ upgrade_from() (
     write a & write b &
     roll "this checkout" "$new" 1 2
     roll "$1" "$folder/released" 2 1
+    hold_and_roll_back "$1"
     roll "this checkout" "$new" 1 2 3
     if ((newest > ${versions[$1]})); then
         expect_rejection "$1"

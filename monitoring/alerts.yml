@@ -18,13 +18,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} member(s) are down or unreachable from their peers."
 
+      # Learners do not vote. One that is down is recognized by its last report, for a day.
       - alert: MartletNoQuorum
         expr: |
-          count by (job) (up{job=~".*(martlet|etcd).*"} == 1)
-          <= count by (job) (up{job=~".*(martlet|etcd).*"}) / 2
-          or
-          count by (job) (up{job=~".*(martlet|etcd).*"} == 0)
-          == count by (job) (up{job=~".*(martlet|etcd).*"})
+          avg by (job) (
+            up{job=~".*(martlet|etcd).*"}
+            unless on (job, instance)
+            last_over_time(etcd_server_is_learner{job=~".*(martlet|etcd).*"}[1d]) == 1
+          ) <= 0.5
         for: 3m
         labels:
           severity: critical

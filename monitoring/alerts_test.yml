@@ -29,6 +29,25 @@ tests:
             exp_annotations:
               summary: "martlet: the cluster has no quorum and cannot accept writes."
 
+  - name: learners neither make nor break a quorum
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x40}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x20 0x20}
+      - {series: 'up{job="etcd", instance="c"}', values: 0x40}
+      - {series: 'up{job="etcd", instance="d"}', values: 1 0x19 1x20}
+      - {series: 'up{job="etcd", instance="e"}', values: 1 0x19 1x20}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="d"}', values: 1 _x20 1x19}
+      - {series: 'etcd_server_is_learner{job="etcd", instance="e"}', values: 1 _x20 1x19}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: MartletNoQuorum}
+      - eval_time: 30m
+        alertname: MartletNoQuorum
+        exp_alerts:
+          - exp_labels: {job: etcd, severity: critical}
+            exp_annotations:
+              summary: "etcd: the cluster has no quorum and cannot accept writes."
+
   - name: all members are down
     interval: 1m
     input_series:

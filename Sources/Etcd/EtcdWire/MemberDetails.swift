@@ -9,6 +9,8 @@ public struct MemberDetails: Equatable, Sendable {
     public var commit: String?
     /// The cluster version that the member has applied.
     public var clusterVersion: UInt64?
+    /// The lowest `--max-cluster-version` among the members, as far as this one knows.
+    public var clusterVersionLimit: UInt64?
     /// The member's wall clock time at the response, in microseconds since 1970.
     public var wallClockMicroseconds: UInt64?
     /// The earliest expiry among the member's TLS certificates, in seconds since 1970.
@@ -81,6 +83,7 @@ public struct MemberDetails: Equatable, Sendable {
         static let diskStalled: UInt32 = 1_012
         static let commit: UInt32 = 1_013
         static let clusterVersion: UInt32 = 1_014
+        static let clusterVersionLimit: UInt32 = 1_015
         static let emptyPasswordUsers: UInt32 = 1_020
         static let memoryLimit: UInt32 = 1_021
         static let memoryBudget: UInt32 = 1_022
@@ -116,6 +119,7 @@ public struct MemberDetails: Equatable, Sendable {
         WireWriter.appendBool(Field.diskStalled, isDiskStalled, to: &message)
         WireWriter.appendString(Field.commit, commit ?? "", to: &message)
         add(Field.clusterVersion, clusterVersion)
+        add(Field.clusterVersionLimit, clusterVersionLimit)
         if let emptyPasswordUsers {
             let list = WireWriter.beginMessage(Field.emptyPasswordUsers, to: &message)
             for name in emptyPasswordUsers { WireWriter.appendString(1, name, to: &message) }
@@ -144,6 +148,7 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.version: version = try Self.text(&reader, tag)
             case Field.commit: commit = try Self.text(&reader, tag)
             case Field.clusterVersion: clusterVersion = try reader.readUInt64(tag)
+            case Field.clusterVersionLimit: clusterVersionLimit = try reader.readUInt64(tag)
             case Field.wallClock: wallClockMicroseconds = try reader.readUInt64(tag)
             case Field.certificateNotAfter: certificateNotAfter = try reader.readUInt64(tag)
             case Field.expiringCertificate: expiringCertificate = try Self.text(&reader, tag)

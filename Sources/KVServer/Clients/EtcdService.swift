@@ -122,6 +122,8 @@ final class EtcdService: GRPCService {
         sessions.removeValue(forKey: ObjectIdentifier(connection))?.close()
     }
 
+    var watchStreamCount: Int { sessions.values.reduce(0) { $0 + $1.watches.count } }
+
     /// The number of open gRPC connections.
     var connectionCount: Int {
         sessions.values.count { $0.connection is GRPCServerConnection }
@@ -338,6 +340,7 @@ final class EtcdService: GRPCService {
         let status: MemberStatus = replica.status
         details.isDiskStalled = status.isDiskStalled
         details.clusterVersion = UInt64(status.clusterVersion)
+        details.clusterVersionLimit = replica.clusterVersionLimit.map(UInt64.init)
         host.addClusterDetails(&details)
         if replica.authorizationError(of: principal, needsRoot: true) == nil {
             details.emptyPasswordUsers = emptyPasswords.users

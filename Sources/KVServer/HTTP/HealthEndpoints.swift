@@ -17,6 +17,7 @@ struct HealthEndpoints {
         case dataCorruption = "data_corruption"
         case serializableRead = "serializable_read"
         case linearizableRead = "linearizable_read"
+        case nonLearner = "non_learner"
         /// A Martlet extension.
         case diskSync = "disk_sync"
     }
@@ -33,9 +34,10 @@ struct HealthEndpoints {
 
     func register(at router: HTTPRouter) {
         router.on("/version") { _, exchange in
-            let version = Version.etcdAPI
-            exchange.respond(
-                .ok, "{\"etcdserver\":\"\(version)\",\"etcdcluster\":\"\(version)\"}\n")
+            let versions: [(String, JSON)] = ["etcdserver", "etcdcluster", "storage"].map {
+                ($0, .string(Version.etcdAPI))
+            }
+            exchange.respond(.ok, JSON.object(versions).text + "\n")
         }
         // Tools that monitor Spring applications expect `/actuator/health`.
         for path in ["/health", "/actuator/health"] { router.on(path, serve: health) }
@@ -43,6 +45,8 @@ struct HealthEndpoints {
         registerProbe(
             "/readyz", [.dataCorruption, .serializableRead, .linearizableRead, .diskSync],
             at: router)
+        // Unlike etcd's, a learner serves requests, so this check is not part of `/readyz`.
+        register(.nonLearner, under: "/readyz", at: router)
     }
 
     // MARK: - /health
@@ -127,10 +131,12 @@ struct HealthEndpoints {
             }
             probe(selected, request["verbose"] != nil, exchange)
         }
-        for check in checks {
-            router.on(path + "/" + check.rawValue) { request, exchange in
-                probe([check], request["verbose"] != nil, exchange)
-            }
+        for check in checks { register(check, under: path, at: router) }
+    }
+
+    private func register(_ check: Check, under path: String, at router: HTTPRouter) {
+        router.on(path + "/" + check.rawValue) { request, exchange in
+            probe([check], request["verbose"] != nil, exchange)
         }
     }
 
@@ -165,6 +171,7 @@ struct HealthEndpoints {
         case .dataCorruption:
             let isOn = replica.status.ownAlarms.contains { $0.kind == .corrupt }
             done(isOn ? "alarm activated: CORRUPT" : nil)
+        case .nonLearner: done(replica.status.isLearner ? "not supported for learner" : nil)
         case .diskSync:
             done(
                 replica.status.isDiskStalled

@@ -142,6 +142,8 @@ final class ReplicaLoop: @unchecked Sendable {
     func directoryID(of member: MemberID) -> [UInt8] { replica.directoryID(of: member) }
 
     var placement: MemberPlacement { replica.placement }
+    var counts: MemberCounts { replica.counts }
+    var clusterVersionLimit: UInt32? { replica.clusterVersionLimit }
 
     func placement(of peer: MemberID) -> MemberPlacement? { replica.placement(of: peer) }
 

@@ -29,6 +29,7 @@ struct MemberMetrics {
         let status = replica.status
         add(status, to: &text)
         addSizes(status, to: &text)
+        addContents(status, service, to: &text)
         addTraffic(service, to: &text)
         addOverload(status, service.budget, to: &text)
         addPlacement(to: &text)
@@ -50,6 +51,13 @@ struct MemberMetrics {
         text.add(.proposalsPending, UInt64(status.pendingWrites))
         text.add(.proposalsFailed, replica.requestCounts.failedWrites)
         text.add(.serverVersion, [(["server_version": Version.etcdAPI], 1)])
+        let id: String = String(status.id, radix: 16)
+        text.add(.serverID, [(["server_id": id], 1)])
+        let minor: String = Version.etcdAPI.split(separator: ".").prefix(2).joined(separator: ".")
+        text.add(.etcdClusterVersion, [(["cluster_version": minor], 1)])
+        text.add(
+            .knownPeers,
+            status.members.map { (["Local": id, "Remote": String($0.id, radix: 16)], 1) })
         text.add(.buildInfo, [(["version": Release.version, "commit": Release.commit ?? ""], 1)])
         text.add(.clusterVersion, UInt64(status.clusterVersion))
         text.add(.term, status.term)
@@ -62,6 +70,19 @@ struct MemberMetrics {
                     status.alarms.contains { $0.kind == kind } ? 1 : 0
                 )
             })
+    }
+
+    private func addContents(
+        _ status: MemberStatus, _ service: EtcdService, to text: inout MetricsText
+    ) {
+        let counts: MemberCounts = replica.counts
+        text.add(.keys, UInt64(counts.keys))
+        text.add(.leases, UInt64(counts.leases))
+        text.add(.watches, UInt64(counts.watches))
+        text.add(.watchStreams, UInt64(service.watchStreamCount))
+        text.add(.currentRevision, UInt64(clamping: status.revision))
+        text.add(.compactedRevision, UInt64(clamping: counts.compactedRevision))
+        text.add(.authRevision, counts.authRevision)
     }
 
     private func addSizes(_ status: MemberStatus, to text: inout MetricsText) {

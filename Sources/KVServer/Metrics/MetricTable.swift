@@ -31,6 +31,25 @@ extension Metric {
         "Space quota in bytes, above which writes are rejected; absent if there is no quota.")
     static let serverVersion = Metric(
         .gauge, "etcd_server_version", "The etcd API version served, as a label; always 1.")
+    static let serverID: Metric = Metric(
+        .gauge, "etcd_server_id", "The member's ID in hexadecimal, as a label; always 1.")
+    static let etcdClusterVersion: Metric = Metric(
+        .gauge, "etcd_cluster_version", "The minor version of the etcd API, as a label; always 1.")
+
+    // MARK: - etcd metrics: contents
+
+    static let keys: Metric = Metric(
+        .gauge, "etcd_debugging_mvcc_keys_total", "Keys that exist at the current revision.")
+    static let watches: Metric = Metric(
+        .gauge, "etcd_debugging_mvcc_watcher_total", "Watches on this member.")
+    static let watchStreams: Metric = Metric(
+        .gauge, "etcd_debugging_mvcc_watch_stream_total", "Open watch streams on this member.")
+    static let currentRevision: Metric = Metric(
+        .gauge, "etcd_debugging_mvcc_current_revision", "The store's current revision.")
+    static let compactedRevision: Metric = Metric(
+        .gauge, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction.")
+    static let authRevision: Metric = Metric(
+        .gauge, "etcd_debugging_auth_revision", "The revision of users and roles.")
 
     // MARK: - etcd metrics: data and disk
 
@@ -49,6 +68,8 @@ extension Metric {
 
     // MARK: - etcd metrics: network
 
+    static let knownPeers: Metric = Metric(
+        .gauge, "etcd_network_known_peers", "The members that this member knows; always 1.")
     static let peerSentBytes = Metric(
         .counter, "etcd_network_peer_sent_bytes_total",
         "Bytes sent to another member, excluding snapshots.")
@@ -118,6 +139,7 @@ extension Metric {
     static let changeHistorySize = Metric(
         .gauge, "martlet_kept_changes_bytes",
         "Size of the change history, which is outside the space quota and at most a tenth of it.")
+    static let leases: Metric = Metric(.gauge, "martlet_leases", "Leases that have not ended.")
     static let leaseSize = Metric(
         .gauge, "martlet_leases_bytes", "Bytes of the space quota used by leases.")
     static let alarms = Metric(

@@ -109,8 +109,11 @@ struct PeerHello: Equatable, Sendable {
 /// with the reason in UTF-8. A welcome continues with the protocol version u16 and the responder's
 /// incarnation u64. Then follow its capabilities u32, its quota u64 and its optional
 /// ``DirectoryRecord`` for the receiver. Release `00d0c9c` neither sends nor reads these last
-/// fields.
+/// fields. The highest byte of the capabilities is the responder's limit on the cluster version, or
+/// 0; earlier releases ignore it.
 enum PeerWelcome: Equatable, Sendable {
+    private static let limitShift: UInt32 = 24
+
     case welcome(
         version: UInt16, incarnation: UInt64, profile: PeerProfile, record: DirectoryRecord?)
     case rejected(reason: String)
@@ -124,7 +127,8 @@ enum PeerWelcome: Equatable, Sendable {
             buffer.writeInteger(UInt8(0))
             buffer.writeInteger(version, endianness: .little)
             buffer.writeInteger(incarnation, endianness: .little)
-            buffer.writeInteger(profile.features.rawValue, endianness: .little)
+            let limit: UInt32 = UInt32(profile.versionLimit ?? 0) << Self.limitShift
+            buffer.writeInteger(profile.features.rawValue | limit, endianness: .little)
             buffer.writeInteger(profile.quotaBytes ?? 0, endianness: .little)
             if let record { buffer.writeBytes(record.encode()) }
         case .rejected(let reason):
@@ -145,11 +149,12 @@ enum PeerWelcome: Equatable, Sendable {
             else { return nil }
             let abilities = frame.readInteger(endianness: .little, as: UInt32.self) ?? 0
             let quota = frame.readInteger(endianness: .little, as: UInt64.self) ?? 0
+            let limit = UInt8(abilities >> Self.limitShift)
             self = .welcome(
                 version: version, incarnation: incarnation,
                 profile: PeerProfile(
-                    features: PeerFeatures(rawValue: abilities),
-                    quotaBytes: quota == 0 ? nil : quota),
+                    features: PeerFeatures(rawValue: abilities % (1 << Self.limitShift)),
+                    quotaBytes: quota == 0 ? nil : quota, versionLimit: limit == 0 ? nil : limit),
                 record: DirectoryRecord.decode(ArraySlice(frame.readableBytesView)))
         case 1: self = .rejected(reason: String(buffer: frame))
         case 2: self = .removed

@@ -162,6 +162,13 @@ enum FlagTable {
                 From 0 to 100. Leadership moves to the healthy voter with the highest priority; \
                 any voter can still lead. Specific to Martlet.
                 """)),
+        Flag(
+            "max-cluster-version", .cluster, .number, defaultValue: "0",
+            .supported(
+                """
+                Keeps the cluster version from rising above this, so that an upgrade can be rolled \
+                back; 0 for no limit. One member's limit holds the cluster. Specific to Martlet.
+                """)),
 
         Flag(
             "auto-compaction-mode", .history, .choice(["periodic", "revision"]),

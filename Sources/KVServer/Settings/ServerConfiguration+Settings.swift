@@ -1,4 +1,5 @@
 import DataDirectory
+import KVCore
 import NIOCore
 import Replica
 import Settings
@@ -201,6 +202,9 @@ extension ServerConfiguration {
         replica.raft.electionTimeoutMicroseconds = UInt64(election) * 1_000
         replica.scaleRequestTimeout()
         replica.placement = try placement(settings)
+        let versionLimit: Int64 = try settings.number(
+            "max-cluster-version", in: 0...Int64(ClusterVersionRecord.newestVersion))
+        if versionLimit > 0 { replica.versionLimit = UInt8(versionLimit) }
         replica.maxTxnOperations = Int(try settings.number("max-txn-ops", in: 1...Int64.max))
         switch settings.number("quota-backend-bytes") {
         case 0: break

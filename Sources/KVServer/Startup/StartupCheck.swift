@@ -130,7 +130,7 @@ struct StartupCheck {
 
     private mutating func inspectDirectory(_ content: DirectoryContent) {
         let path = configuration.dataDirectory
-        let place = content == .missing ? Self.parent(of: path) : path
+        let place = content == .missing ? Self.existingAncestor(of: path) : path
         if access(place, content == .missing ? W_OK | X_OK : R_OK | W_OK | X_OK) != 0 {
             problems.append(
                 "cannot write to \(place): \(String(cString: strerror(errno))); check --data-dir "
@@ -259,6 +259,13 @@ struct StartupCheck {
         }
         try? AtomicFile.write(record, to: copy + "/applying", isSynced: false)
         return (try? ApplyRecord(directory: copy))?.crashLoopEntry
+    }
+
+    /// The directory in which the member would start creating a missing path.
+    private static func existingAncestor(of path: String) -> String {
+        let above: String = parent(of: path)
+        return access(above, F_OK) != 0 && errno == ENOENT && above != path
+            ? existingAncestor(of: above) : above
     }
 
     private static func parent(of path: String) -> String {

@@ -14,9 +14,9 @@ package struct DirectoryLock: ~Copyable {
     /// The lock file's descriptor, or nil if the directory has no lock file.
     private let descriptor: Int32?
 
-    /// Creates the directory if necessary, and locks it.
+    /// Creates the directory and its parents if necessary, and locks it.
     package init(directory: String) throws(DirectoryLockError) {
-        if mkdir(directory, 0o700) != 0, errno != EEXIST {
+        if !Self.create(directory) {
             throw DirectoryLockError(
                 cause: "cannot create the data directory \(directory): \(Self.systemReason)",
                 remedy: "check --data-dir and its parent's permissions")
@@ -35,6 +35,23 @@ package struct DirectoryLock: ~Copyable {
                 remedy: "stop it first, or give this member a --data-dir of its own")
         }
         self.descriptor = descriptor
+    }
+
+    /// Creates a directory and its missing parents durably. Returns false and sets `errno` if that
+    /// fails.
+    private static func create(_ directory: String) -> Bool {
+        if mkdir(directory, 0o700) == 0 || errno == EEXIST { return true }
+        let parts: [Substring] = directory.split(separator: "/")
+        guard errno == ENOENT, parts.count > 1 else { return false }
+        let parent = String(directory[..<parts[parts.count - 2].endIndex])
+        guard create(parent) else { return false }
+        // The caller syncs the last directory's entry, but not those above it.
+        let above: Int32 = uninterrupted { open(parent + "/..", O_RDONLY | O_CLOEXEC) }
+        if above >= 0 {
+            fsync(above)
+            close(above)
+        }
+        return mkdir(directory, 0o700) == 0 || errno == EEXIST
     }
 
     /// Locks a directory for reading, without modifying it. A copied directory may lack the lock

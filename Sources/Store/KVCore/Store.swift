@@ -142,6 +142,11 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// Keys in the tree, including deleted ones that no compaction has trimmed yet.
     public var keyCount: Int { tree.count }
 
+    /// The keys that exist at the current revision.
+    public var liveKeyCount: Int {
+        KeyRange(key: [0], rangeEnd: [0]).withPositions { reader.tree.liveCount($0) }
+    }
+
     /// The number of key changes since the store was created or restored.
     package var changeCount: Int { history.end }
 

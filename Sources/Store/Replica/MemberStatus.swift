@@ -66,3 +66,17 @@ public struct MemberStatus: Sendable {
         ResponseHeader(clusterID: clusterID, memberID: id, revision: revision, raftTerm: term)
     }
 }
+
+/// How much a member holds.
+public struct MemberCounts: Sendable {
+    /// The keys that exist at the current revision.
+    public var keys: Int
+    /// The leases that have not ended.
+    public var leases: Int
+    /// The watches of this member's clients.
+    public var watches: Int
+    /// The revision of the last compaction.
+    public var compactedRevision: Int64
+    /// The revision of users and roles.
+    public var authRevision: UInt64
+}

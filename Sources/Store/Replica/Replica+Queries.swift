@@ -51,6 +51,17 @@ extension Replica {
             leaderHoldMicroseconds: preference.holdEnd(node).map { $0 - node.now })
     }
 
+    /// The sizes that only metrics need.
+    public var counts: MemberCounts {
+        MemberCounts(
+            keys: node.store.liveKeyCount, leases: node.store.leaseCount,
+            watches: watches.watcherCount, compactedRevision: node.store.compactedRevision,
+            authRevision: node.store.auth.revision)
+    }
+
+    /// The highest cluster version that all members' settings allow; nil if none limits it.
+    public var clusterVersionLimit: UInt32? { versionManager.limit(node) }
+
     /// This member's zone and leader priority.
     public var placement: MemberPlacement { node.settings.placement }
 

@@ -89,7 +89,7 @@ extension Replica {
             case .changeMembership: try membership.acceptRecord(request, &node, &writes)
             case .member(let kind): try membership.acceptChange(request, kind, &node, &writes)
             case .moveLeader: try transfers.accept(request, &node, &preference)
-            case .alarm: try writes.acceptAlarm(request, &node, &reads, corruption)
+            case .alarm: try writes.acceptAlarm(request, &node, &reads, corruption, versionManager)
             case .auth(.change): writes.acceptAuthChange(request, &node, &versionManager)
             case .auth(let call): reads.pending.add(request, .auth(call, body: request.body), node)
             case .extensionRequest(.purge): try writes.acceptPurge(request, &node, &versionManager)

@@ -69,6 +69,9 @@ public struct ReplicaSettings: Sendable {
     /// The highest cluster version that this member supports. It is lowered only to simulate an
     /// older release.
     public var supportedVersion = ClusterVersionRecord.newestVersion
+    /// The cluster version beyond which this member does not let the cluster go, so that an upgrade
+    /// can be rolled back. It does not lower a version that is already higher.
+    public var versionLimit: UInt8?
     /// Returns the ID for a member that is added with these peer URLs. Only simulations set this;
     /// otherwise the ID is random.
     package var memberID: (@Sendable ([String]) -> MemberID)?
@@ -95,7 +98,8 @@ public struct ReplicaSettings: Sendable {
         if supportedVersion < ClusterVersionRecord.versionWithTokenRevocation {
             abilities.subtract([.revokesTokens, .supportsStepDown])
         }
-        return PeerProfile(features: abilities, quotaBytes: store.quotaBytes)
+        return PeerProfile(
+            features: abilities, quotaBytes: store.quotaBytes, versionLimit: versionLimit)
     }
 
     /// Raises the request timeout for a long election timeout. A round trip may take nearly that

@@ -51,8 +51,14 @@ extension Diagnosis {
 
     /// The highest reported value is the current one, because the cluster version never decreases.
     private var clusterVersionSuffix: String {
-        responding.compactMap { $0.response.report.clusterVersion }.max()
-            .map { "; the cluster version is \($0)" } ?? ""
+        let reports: [MemberDetails] = responding.map(\.response.report)
+        guard let version = reports.compactMap(\.clusterVersion).max() else { return "" }
+        let text: String = "; the cluster version is \(version)"
+        guard let limit = reports.compactMap(\.clusterVersionLimit).min() else { return text }
+        return text
+            + (limit < version
+                ? ", so --max-cluster-version \(limit) came too late for a rollback"
+                : ", and --max-cluster-version keeps it at or below \(limit)")
     }
 
     /// Compares dot-separated version numbers numerically.

@@ -101,7 +101,7 @@ struct StartupCheckTests {
         }
     }
 
-    @Test("finds an unknown host, a missing parent directory and a mistyped flag")
+    @Test("finds an unknown host, a parent directory that cannot be created and a mistyped flag")
     func problems() throws {
         let cluster = try ProcessCluster(size: 1)
         let folder = cluster.directory.path
@@ -109,8 +109,8 @@ struct StartupCheckTests {
             "--data-dir=\(folder)/a", "--listen-client-urls=http://no..host:1",
         ])
         #expect(unknown.code == 1 && unknown.output.contains("cannot resolve no..host"))
-        let parent = try check(["--data-dir=\(folder)/a/b"])
-        #expect(parent.code == 1 && parent.output.contains("cannot write to \(folder)/a:"))
+        #expect(try !check(["--data-dir=\(folder)/a/b"]).output.contains("cannot write"))
+        #expect(try check(["--data-dir=/dev/null/a/b"]).code == 1)
         let slip = try check(["--datadir=/x"])
         #expect(slip.code == 1 && slip.errors.contains("try --data-dir"))
     }

@@ -4,7 +4,7 @@ import RaftCore
 /// The cluster version and the quota (`ClusterVersionRecord`), which the leader derives from the
 /// members' profiles.
 ///
-/// Invariant: the version only rises, and only to one that every member supports.
+/// Invariant: the version only rises, and only to one that every member supports and allows.
 struct ClusterVersionManager {
     /// The index and version of the last cluster version entry that this leader proposed.
     private var lastProposal: (index: LogIndex, version: UInt32) = (0, 0)
@@ -28,8 +28,33 @@ struct ClusterVersionManager {
         let deadline = min(
             node.now + VersionGatedRequests.maxWaitMicroseconds, node.deadline(of: request).time)
         gatedRequests.add(
-            request, for: version, otherwise: RequestFailure(.notCapable, detail: detail),
+            request, for: version, otherwise: failure(needing: version, detail, node),
             during: node.now...max(deadline, node.now))
+    }
+
+    /// The failure of a request that needs a higher cluster version. `detail` applies unless an
+    /// operator holds the version.
+    func failure(needing version: UInt32, _ detail: String, _ node: borrowing NodeState)
+        -> RequestFailure
+    {
+        guard let limit = limit(node), limit < version else {
+            return RequestFailure(.notCapable, detail: detail)
+        }
+        return RequestFailure(
+            .notCapable,
+            detail: """
+                this needs cluster version \(version), but a member has --max-cluster-version \
+                \(limit); to finalize the upgrade, restart the members without that setting
+                """)
+    }
+
+    /// The lowest limit that this member or another member has set.
+    func limit(_ node: borrowing NodeState) -> UInt32? {
+        var limits: [UInt8?] = [node.settings.versionLimit]
+        for member in node.core.configuration.members where member != node.id {
+            limits.append(node.peerProfiles[member]?.versionLimit)
+        }
+        return limits.compactMap { $0 }.min().map(UInt32.init)
     }
 
     /// Holds the first writes of a new cluster, and returns whether it holds this one.
@@ -40,7 +65,7 @@ struct ClusterVersionManager {
     mutating func holdsFirstWrite(_ request: ClientRequest, _ node: borrowing NodeState) -> Bool {
         let version = ClusterVersionRecord.versionWithChangeHistory
         guard node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion,
-            node.settings.supportedVersion >= version,
+            node.settings.supportedVersion >= version, limit(node) ?? .max >= version,
             node.peerProfiles.values.allSatisfy({ $0.features.clusterVersion >= version })
         else { return false }
         let end = firstWritesDeadline ?? node.now + VersionGatedRequests.maxWaitMicroseconds
@@ -71,12 +96,12 @@ struct ClusterVersionManager {
         }
     }
 
-    /// Returns the newest version that all members support. A disconnected member may run any
-    /// release, so it keeps the version from rising.
+    /// Returns the newest version that all members support and allow. A disconnected member may
+    /// run any release, so it keeps the version from rising.
     private func commonVersion(_ node: borrowing NodeState) -> UInt32 {
         let current = node.store.versionRecord.clusterVersion
         guard current < node.settings.supportedVersion else { return current }
-        var common = node.settings.supportedVersion
+        var common = min(node.settings.supportedVersion, limit(node) ?? .max)
         for member in node.core.configuration.members where member != node.id {
             guard node.connectedPeers.contains(member) else { return current }
             common = min(common, (node.peerProfiles[member] ?? .first).features.clusterVersion)

@@ -44,7 +44,6 @@ extension NodeState {
             return []
         case .password: return PasswordRecord(of: body, in: store.auth).encode()
         case .status:
-            try store.checkRoot(principal)
             WireWriter.appendBool(2, store.isAuthEnabled, to: &message)
             WireWriter.appendUInt64(3, store.auth.revision, to: &message)
         case .user:

@@ -10,7 +10,7 @@ extension ClientRequest.Kind {
 
     var admission: Admission {
         switch self {
-        case .barrier, .probe, .auth(.password): .everybody
+        case .barrier, .probe, .auth(.password), .auth(.status): .everybody
         case .extensionRequest(.purge): .root
         case .range, .put, .deleteRange, .txn, .compact, .leaseGrant, .leaseRevoke,
             .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .memberList, .alarm, .auth,

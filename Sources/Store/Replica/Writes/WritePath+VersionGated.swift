@@ -6,7 +6,7 @@ extension WritePath {
     /// Alarms are listed after a read round, and raised and disarmed through the log.
     mutating func acceptAlarm(
         _ request: ClientRequest, _ node: inout NodeState, _ reads: inout ReadPath,
-        _ corruption: CorruptionGuard
+        _ corruption: CorruptionGuard, _ versionManager: ClusterVersionManager
     ) throws(RequestFailure) {
         let alarm: AlarmRequest
         do throws(EtcdError) {
@@ -19,9 +19,9 @@ extension WritePath {
         }
         if node.store.versionRecord.clusterVersion == ClusterVersionRecord.firstVersion {
             guard alarm.action == .deactivate else {
-                throw RequestFailure(
-                    .notCapable,
-                    detail: "alarms need cluster version 2; upgrade and start all members")
+                throw versionManager.failure(
+                    needing: ClusterVersionRecord.versionWithReplicatedQuota,
+                    "alarms need cluster version 2; upgrade and start all members", node)
             }
             var message: [UInt8] = []
             AlarmResponse.append(node.responseHeader, [], to: &message)
