@@ -145,11 +145,12 @@ let package = Package(
             "Sources/KVServer",
             [
                 "ByteCoding", "CAsyncIO", "CCrypt", "CJemalloc", "CResolver", "CWebUI", "CZlib",
-                "Certificates", "Crypto", "CryptoExtras", "DataDirectory", "DurableLog", "EtcdJSON",
-                "EtcdWire", "FileAccess", "HTTP2", "IPAddresses", "JSONCoding", "KVCore", "Logging",
-                "NIOCore", "NIOHTTP1", "NIOPosix", "NIOWebSocket", "PrefixMap", "RaftCore",
-                "Release", "Replica", "SecureTransport", "ServiceProcess", "Settings",
-                "SocketTransport", "TextDecoding", "Validation", "YAMLParsing",
+                "Certificates", "Crypto", "CryptoExtras", "DataDirectory", "DurableLog",
+                "EtcdBackup", "EtcdJSON", "EtcdWire", "FileAccess", "HTTP2", "IPAddresses",
+                "JSONCoding", "KVCore", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
+                "NIOWebSocket", "PrefixMap", "RaftCore", "Release", "Replica", "SecureTransport",
+                "ServiceProcess", "Settings", "SocketTransport", "TextDecoding", "Validation",
+                "YAMLParsing",
             ]),
 
         library(
@@ -265,7 +266,7 @@ let package = Package(
         tests("Tests/Client/KVRolloutsTests", ["KVClient", "KVRollouts"]),
         tests(
             "Tests/Etcd/EtcdBackupTests",
-            ["EtcdBackup", "EtcdWire", "ProcessSupport", "TestSupport"],
+            ["EtcdBackup", "EtcdWire", "KVCore", "ProcessSupport", "TestSupport"],
             exclude: ["Samples.tar.xz"]),
         tests(
             "Tests/Etcd/EtcdJSONTests",

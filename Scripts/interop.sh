@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Tests against real programs, which it installs under the build directories: kube-apiserver on a
-# Martlet cluster, the TLS table on both etcd and Martlet, Consul's API contract on both Consul and
-# kvagent, and Consul's clients on kvagent. As root, also the Debian package, image and manifests.
+# Martlet cluster, the TLS table on both etcd and Martlet, a store's round trip from etcd to Martlet
+# and back, Consul's API contract on both Consul and kvagent, and Consul's clients on kvagent. As
+# root, also the Debian package, image and manifests.
 # MARTLET_TEST_PROGRAMS names a directory with kvserver, kvctl and kvagent; otherwise they are built.
 # MARTLET_TEST_PACKAGES names a directory with the output of Scripts/package.sh; otherwise that runs.
 set -euo pipefail
@@ -34,6 +35,9 @@ if unshare -rnm true 2>/dev/null; then
 else
     echo "skipped: reverse DNS names need user namespaces"
 fi
+
+check etcd_round_trip.py "$programs" "$etcd"
+check etcd_round_trip.py "$programs" "$etcd" 250000 1000000
 
 check consul_contract.py consul "$consul/bin/consul"
 check consul_contract.py martlet "$programs"

@@ -32,6 +32,7 @@ struct BoltFile {
         static let elementBytes = 16
         static let branchFlag: UInt16 = 0x01
         static let leafFlag: UInt16 = 0x02
+        static let metaFlag: UInt16 = 0x04
         static let freeListFlag: UInt16 = 0x10
         static let bucketFlag: UInt32 = 0x01
         static let bucketHeaderBytes = 16
@@ -40,6 +41,11 @@ struct BoltFile {
         /// Marks a count that does not fit into 16 bits and is stored after the page header.
         static let extendedCountMarker = 0xFFFF
         static let pageBytes = [512, 1_024, 2_048, 4_096, 8_192, 16_384, 32_768, 65_536]
+
+        /// Returns the FNV-1a hash of a meta page's other fields.
+        static func metaChecksum(_ fields: ArraySlice<UInt8>) -> UInt64 {
+            fields.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+        }
     }
 
     /// The maximum size of a page including its overflow pages. An overflowing leaf has at most
@@ -315,11 +321,8 @@ private struct Meta {
         guard bytes.integer(UInt32.self, at: start) == BoltFile.Layout.magic else {
             throw .notAnEtcdDatabase
         }
-        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for byte in bytes[start..<start + BoltFile.Layout.metaBytes - 8] {
-            hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3
-        }
-        guard hash == bytes.integer(at: start + BoltFile.Layout.metaBytes - 8) else {
+        let end: Int = start + BoltFile.Layout.metaBytes - 8
+        guard BoltFile.Layout.metaChecksum(bytes[start..<end]) == bytes.integer(at: end) else {
             throw .damaged(offset: offset, reason: "a meta page does not match its checksum")
         }
         let version = bytes.integer(UInt32.self, at: start + 4)

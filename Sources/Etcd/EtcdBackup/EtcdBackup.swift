@@ -1,16 +1,16 @@
-// EtcdBackup: a reader for snapshots of etcd 3.4 to 3.6.
+// EtcdBackup: reads snapshots of etcd 3.4 to 3.6, and writes them (`EtcdExport`).
 //
 // `etcdctl snapshot save` writes the member's bbolt database, followed by its SHA-256. Keys,
 // leases, users and the other data each have a bucket.
 //
 // Guarantees
-// - The module only reads, one page at a time, through a function that the caller supplies. For any
-//   input, it either visits every page of the tree once or throws an error with the offset.
+// - The reader takes one page at a time from a function that the caller supplies. For any input, it
+//   either visits every page of the tree once or throws an error with the offset.
 //
 // Limitations
-// - It does not verify the SHA-256. Pages have no checksums, so a flipped bit in a value goes
+// - It handles no SHA-256. Pages have no checksums, so a flipped bit in a value goes
 //   unnoticed unless the caller verifies it.
-// - It returns users and roles undecoded, as the protobuf messages that etcd stores.
+// - The reader returns users and roles undecoded, as the protobuf messages that etcd stores.
 
 import DurableLog
 import EtcdWire
@@ -69,7 +69,7 @@ public enum EtcdBackup {
         ) { (bucket, key, value, offset) throws(EtcdBackupError) in
             summary.hash = CRC32C.checksum(key, seed: summary.hash)
             summary.hash = CRC32C.checksum(value, seed: summary.hash)
-            switch Bucket(rawValue: String(decoding: bucket, as: UTF8.self)) {
+            switch EtcdSchema.Bucket(rawValue: String(decoding: bucket, as: UTF8.self)) {
             case .key:
                 let change = try RevisionKey(key, offset)
                 summary.revision = max(summary.revision, change.revision)
@@ -78,27 +78,21 @@ public enum EtcdBackup {
             case .authUsers: summary.users.append([UInt8](value))
             case .authRoles: summary.roles.append([UInt8](value))
             case .auth:
-                if key.elementsEqual("authEnabled".utf8) {
+                if key.elementsEqual(EtcdSchema.authEnabled.utf8) {
                     summary.isAuthEnabled = value.first == 1
                 }
             case .meta:
                 // A compaction may have removed the newest changes, if they were deletions.
-                if compactions.contains(where: { key.elementsEqual($0.utf8) }) {
+                if EtcdSchema.compactions.contains(where: { key.elementsEqual($0.utf8) }) {
                     summary.revision = max(
                         summary.revision, try RevisionKey(value, offset).revision)
                 }
             case nil: break
             }
         }
-        guard buckets.contains(Bucket.key.rawValue) else { throw .notAnEtcdDatabase }
+        guard buckets.contains(EtcdSchema.Bucket.key.rawValue) else { throw .notAnEtcdDatabase }
         return summary
     }
-
-    private enum Bucket: String {
-        case key, lease, auth, authUsers, authRoles, meta
-    }
-
-    private static let compactions = ["scheduledCompactRev", "finishedCompactRev"]
 
     /// Decodes a `leasepb.Lease`: ID, granted TTL, and remaining TTL at the last checkpoint.
     private static func lease(
@@ -121,26 +115,10 @@ public enum EtcdBackup {
     }
 }
 
-/// A key of etcd's `key` bucket: revision u64, "_", sub-revision u64 (both big-endian), and a
-/// trailing "t" for a deletion.
-private struct RevisionKey {
-    private static let byteCount = 17
-    private static let deletionMark = UInt8(ascii: "t")
-
-    let revision: Int64
-    let isDeletion: Bool
-
-    init(_ name: ArraySlice<UInt8>, _ offset: Int) throws(EtcdBackupError) {
-        let number = name.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        isDeletion = name.count == Self.byteCount + 1 && name.last == Self.deletionMark
-        guard isDeletion || name.count == Self.byteCount, let revision = Int64(exactly: number)
-        else { throw .damaged(offset: offset, reason: "a revision cannot be decoded") }
-        self.revision = revision
-    }
-
+extension RevisionKey {
     /// Decodes the change's `mvccpb.KeyValue`. Returns nil for the empty value that `etcdutl`
     /// writes to bump the revision during a restore.
-    func item(
+    fileprivate func item(
         _ value: ArraySlice<UInt8>, _ offset: Int
     ) throws(EtcdBackupError) -> EtcdBackupItem? {
         guard !value.isEmpty else { return nil }

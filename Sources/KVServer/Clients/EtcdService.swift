@@ -26,7 +26,7 @@ final class EtcdService: GRPCService {
     private var requireLeader: RequireLeaderPolicy!
     private var idleConnections: IdleConnections!
     private var sessions: [ObjectIdentifier: ClientSession] = [:]
-    private let downloads: SnapshotDownloads = SnapshotDownloads()
+    private let downloads: SnapshotDownloads
     let budget: MemoryBudget
     private let usageTable: UsageTable
     private let requestObserver: RequestObserver
@@ -44,6 +44,9 @@ final class EtcdService: GRPCService {
         budget = MemoryBudget(
             limitBytes: configuration.clientMemoryBytes, loop: replica.loop, logger: logger
         ) { replica.submit($0) }
+        downloads = SnapshotDownloads(
+            sendsEtcdFormat: configuration.sendsEtcdSnapshots, budgetBytes: budget.limitBytes,
+            logger: logger)
         usageTable = UsageTable(loop: replica.loop)
         self.rateLimiter = RateLimiter(configuration.rateLimits, loop: replica.loop)
         certificatesNameUsers = configuration.tls.certificatesNameUsers
@@ -371,7 +374,7 @@ final class EtcdService: GRPCService {
         }
         let download: SnapshotDownload = SnapshotDownload(
             replica: replica, connection: connection, stream: stream, outbox: outbox,
-            queue: downloads)
+            account: session.account, queue: downloads)
         guard !downloads.add(download) else { return }
         let detail: String =
             "\(SnapshotDownloads.maxWaiting) snapshot downloads are already queued; retry later"

@@ -1,14 +1,27 @@
 import Crypto
 import DurableLog
+import EtcdBackup
 import EtcdWire
 import HTTP2
+import KVCore
+import Logging
 import NIOCore
 import Replica
 
 /// Runs downloads one at a time, because each writes the whole state to disk.
 final class SnapshotDownloads {
+    fileprivate let sendsEtcdFormat: Bool
+    /// The most that an export charges to the memory budget. Throttling other clients would not
+    /// free its index, so the index of a large store must not fill the budget by itself.
+    fileprivate let maxReservedBytes: Int
+    fileprivate let logger: Logger
     private var isRunning: Bool = false
     private var waiting: [SnapshotDownload] = []
+
+    init(sendsEtcdFormat: Bool, budgetBytes: Int, logger: Logger) {
+        (self.sendsEtcdFormat, self.logger) = (sendsEtcdFormat, logger)
+        maxReservedBytes = budgetBytes / 4
+    }
 
     var hasWaiting: Bool { waiting.contains(where: \.isWanted) }
 
@@ -42,6 +55,7 @@ final class SnapshotDownload {
     private let stream: StreamID
     private var header: MemberStatus
     private let outbox: ClientOutbox
+    private let account: ClientAccount
     private let queue: SnapshotDownloads
     private var hash = SHA256()
     private lazy var source = SnapshotSource(
@@ -49,12 +63,16 @@ final class SnapshotDownload {
     private var holdsView = false
     private var lastSentAt = NIODeadline.now()
     private var size = 0
+    private var reservedBytes: Int = 0 {
+        didSet { account.reserve(reservedBytes - oldValue) }
+    }
 
     init(
         replica: ReplicaLoop, connection: any ClientConnection, stream: StreamID,
-        outbox: ClientOutbox, queue: SnapshotDownloads
+        outbox: ClientOutbox, account: ClientAccount, queue: SnapshotDownloads
     ) {
         self.outbox = outbox
+        self.account = account
         self.queue = queue
         self.replica = replica
         self.connection = connection
@@ -66,19 +84,39 @@ final class SnapshotDownload {
 
     func start() {
         header = replica.status
-        let job = replica.snapshotJob()
+        let content: SnapshotSource.Content = takeContent()
         let guarded = NIOLoopBound(self, eventLoop: replica.loop)
         let loop = replica.loop
         replica.inBackground { [source] disk in
-            let result = Result { () throws(DiskError) in try source.open(job, on: &disk) }
+            let result = Result { () throws(DiskError) in try source.open(content, on: &disk) }
             loop.execute { guarded.value.written(result) }
         }
     }
 
-    private func written(_ result: Result<(byteCount: Int, holdsView: Bool), DiskError>) {
+    private func takeContent() -> SnapshotSource.Content {
+        guard queue.sendsEtcdFormat else { return .martlet(replica.snapshotJob()) }
+        let view: StoreView = replica.view()
+        reservedBytes = min(EtcdExport.indexBytes(for: view), queue.maxReservedBytes)
+        return .etcd(view)
+    }
+
+    private func log(omitted: ExtensionCounts) {
+        queue.logger.info(
+            "sending a snapshot in etcd's format, which cannot hold Martlet's extensions",
+            metadata: [
+                "validationRules": "\(omitted.validationRules)",
+                "changeHistoryRecords": "\(omitted.changeHistoryRecords)",
+                "lastWills": "\(omitted.lastWills)",
+                "pendingConfirmations": "\(omitted.pendingConfirmations)",
+            ])
+    }
+
+    private func written(_ result: Result<SnapshotSource.Opened, DiskError>) {
         switch result {
         case .success(let opened):
-            (size, holdsView) = opened
+            (size, holdsView) = (opened.byteCount, opened.holdsView)
+            if !holdsView { reservedBytes = 0 }
+            if let omitted = opened.omitted { log(omitted: omitted) }
             sendPiece(offset: 0)
         case .failure(let error):
             remove()
@@ -141,10 +179,12 @@ final class SnapshotDownload {
         lastSentAt = .now()
         let isOpen = connection.sendMessage(stream, message)
         connection.flush()
+        account.measure()
         return isOpen
     }
 
     private func remove() {
+        reservedBytes = 0
         replica.inBackground { [source] disk in source.close(on: &disk) }
         queue.finished()
     }

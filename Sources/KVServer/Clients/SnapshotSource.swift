@@ -1,4 +1,6 @@
 import DurableLog
+import EtcdBackup
+import KVCore
 import Replica
 
 /// The source of a snapshot download: a temporary file, so that a slow client holds no view of the
@@ -6,18 +8,38 @@ import Replica
 ///
 /// `@unchecked Sendable`: used on the snapshot thread only.
 final class SnapshotSource: @unchecked Sendable {
+    /// The state to send, in one of the formats of `--snapshot-format`.
+    enum Content: Sendable {
+        case martlet(SnapshotJob)
+        case etcd(StoreView)
+    }
+
+    /// The result of `open`.
+    struct Opened: Sendable {
+        let byteCount: Int
+        /// Whether a view is held until `close`.
+        let holdsView: Bool
+        /// What an export to etcd's format leaves out.
+        var omitted: ExtensionCounts?
+    }
+
     private let file: String
     private var stream: SnapshotStream?
+    private var export: EtcdExport?
     private var encoded: ArraySlice<UInt8> = []
 
     init(file: String) { self.file = file }
 
-    /// Returns the snapshot's size, and whether a view is held until `close`.
-    func open(
-        _ job: SnapshotJob, on disk: inout some Disk
-    ) throws(DiskError) -> (byteCount: Int, holdsView: Bool) {
+    func open(_ content: Content, on disk: inout some Disk) throws(DiskError) -> Opened {
+        switch content {
+        case .martlet(let job): try open(job, on: &disk)
+        case .etcd(let view): try open(exportOf: view, on: &disk)
+        }
+    }
+
+    private func open(_ job: SnapshotJob, on disk: inout some Disk) throws(DiskError) -> Opened {
         do throws(DiskError) {
-            return (try job.write(to: file, on: &disk), false)
+            return Opened(byteCount: try job.write(to: file, on: &disk), holdsView: false)
         } catch {
             guard error.kind == .noSpace else { throw error }
         }
@@ -26,13 +48,39 @@ final class SnapshotSource: @unchecked Sendable {
         var byteCount = 0
         while let bytes = counted.next() { byteCount += bytes.count }
         stream = SnapshotStream(job)
-        return (byteCount, true)
+        return Opened(byteCount: byteCount, holdsView: true)
+    }
+
+    private func open(
+        exportOf view: StoreView, on disk: inout some Disk
+    ) throws(DiskError) -> Opened {
+        let unread: EtcdExport = EtcdExport(view)
+        do throws(DiskError) {
+            try write(unread, on: &disk)
+        } catch {
+            guard error.kind == .noSpace else { throw error }
+            try disk.remove(file)
+            export = unread
+        }
+        return Opened(
+            byteCount: unread.byteCount, holdsView: export != nil, omitted: view.extensionCounts())
+    }
+
+    private func write(_ unread: EtcdExport, on disk: inout some Disk) throws(DiskError) {
+        try disk.remove(file)
+        var (export, offset): (EtcdExport, Int) = (unread, 0)
+        while let bytes = export.next() {
+            try disk.write(file, offset: offset, bytes: bytes)
+            let end: Int = offset + bytes.count
+            if SnapshotChunkSizes().isSyncDue(from: offset, to: end) { try disk.sync(file) }
+            offset = end
+        }
     }
 
     /// Reads up to `byteCount` bytes. Each read must begin where the previous one ended.
     func read(offset: Int, byteCount: Int, on disk: inout some Disk) throws(DiskError) -> [UInt8] {
         if encoded.isEmpty {
-            guard let bytes = stream?.next() else {
+            guard let bytes = stream?.next() ?? export?.next() else {
                 return try disk.read(file, offset: offset, byteCount: byteCount)
             }
             encoded = bytes[...]
@@ -43,6 +91,7 @@ final class SnapshotSource: @unchecked Sendable {
 
     func close(on disk: inout some Disk) {
         stream = nil
+        export = nil
         try? disk.remove(file)
     }
 }

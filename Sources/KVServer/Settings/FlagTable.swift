@@ -62,6 +62,14 @@ enum FlagTable {
             .number, defaultValue: "5000",
             .supported("Number of log entries retained after a snapshot for slow followers.")),
         Flag(
+            "snapshot-format", .member, .choice(["martlet", "etcd"]), defaultValue: "martlet",
+            .supported(
+                """
+                Format of the snapshots that clients download. etcd's tools can verify and restore \
+                the etcd format, which omits the change history, last wills and pending \
+                confirmations.
+                """)),
+        Flag(
             "quota-backend-bytes", .member, .number, defaultValue: "2147483648",
             .supported(
                 """

@@ -98,6 +98,7 @@ extension ServerConfiguration {
         clientMemoryBytes = try Self.clientMemoryBytes(settings) ?? clientMemoryBytes
         waitsForMembers = settings.bool(FlagTable.initialClusterWait)
         servesJSON = settings.bool("enable-grpc-gateway")
+        sendsEtcdSnapshots = settings.text("snapshot-format") == "etcd"
         allowedOrigins = try Self.origins(settings)
         slowRequestThreshold = try Self.slowRequestThreshold(settings)
         let tracing = TraceSettingsReader(settings, memberName: name)

@@ -25,6 +25,8 @@ struct ServerConfiguration: Sendable {
     var maxRequestBytes: Int
     /// Whether the JSON gateway and the web UI are enabled.
     var servesJSON = true
+    /// Whether the Snapshot RPC sends an export in etcd's format.
+    var sendsEtcdSnapshots: Bool = false
     /// Access control for `/health?details`.
     var healthDetails = DetailsAccess()
     /// The allowed CORS origins.

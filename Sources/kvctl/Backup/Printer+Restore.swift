@@ -1,4 +1,3 @@
-import EtcdWire
 import JSONCoding
 import KVCore
 import Replica
@@ -12,15 +11,7 @@ struct RestoreReport {
     let state: RestoredState
     let fencing: FencingPlan?
 
-    var keyCount: Int64 {
-        var everything = RangeRequest()
-        (everything.key, everything.rangeEnd, everything.countOnly) = ([0], [0], true)
-        do throws(EtcdError) {
-            return try state.view.range(everything).count
-        } catch {
-            preconditionFailure("counting all keys cannot fail: \(error)")
-        }
-    }
+    var keyCount: Int64 { Int64(state.view.liveKeyCount) }
 }
 
 extension Printer {

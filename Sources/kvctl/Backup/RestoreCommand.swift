@@ -130,12 +130,7 @@ extension SnapshotCommand {
                     var clusterID: UInt64 = 0
                     let store: Store = try StoppedMember.wholeState(
                         in: source, clusterID: &clusterID)
-                    Output.note(
-                        """
-                        the log in \(source) ends with entry \(store.appliedIndex) of term \
-                        \(store.appliedTerm); among several surviving members, restore the one with the \
-                        highest term, then the highest entry
-                        """)
+                    Output.note(StoppedMember.logEnd(of: store, in: source, action: "restore"))
                     return try content(
                         of: store, clusterID: clusterID, members,
                         modified: status.modifiedMilliseconds)

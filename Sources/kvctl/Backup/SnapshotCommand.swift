@@ -1,5 +1,6 @@
 import ArgumentParser
 import ClientCommand
+import EtcdBackup
 import FileAccess
 import Glibc
 import JSONCoding
@@ -9,7 +10,33 @@ import KVClient
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot", abstract: "Back up and restore the store.",
-        subcommands: [Save.self, Status.self, Restore.self])
+        subcommands: [Save.self, Status.self, Restore.self, Export.self])
+
+    /// Opens the destination of a snapshot.
+    static func openOutput(_ path: String) throws -> OutputFile {
+        let file: OutputFile = try OutputFile(path, isPrivate: true)
+        guard !file.isTerminal else {
+            throw CommandFailure.usage(
+                "cannot write a snapshot to a terminal; redirect the output, or name a file")
+        }
+        return file
+    }
+
+    /// Downloads a snapshot from one endpoint, and shows the progress.
+    static func download(
+        from index: Int, _ client: KVClient, to write: ([UInt8]) throws -> Void
+    ) async throws {
+        var progress = ProgressLine()
+        defer { progress.finish() }
+        // This takes seconds if the member is writing one of its own snapshots.
+        progress.show("waiting for \(client.endpoints[index]) to start the snapshot")
+        var byteCount = 0
+        _ = try await client.snapshot(at: index) { bytes in
+            try write(bytes)
+            byteCount += bytes.count
+            progress.show("\(byteCount >> 20) MiB received")
+        }
+    }
 
     struct Save: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -86,11 +113,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 
         private func save(to path: String) async throws {
             let client = try globals.makeClient()
-            var file = try OutputFile(path, isPrivate: true)
-            guard !file.isTerminal else {
-                throw CommandFailure.usage(
-                    "cannot write a snapshot to a terminal; redirect the output, or name a file")
-            }
+            var file: OutputFile = try SnapshotCommand.openOutput(path)
             var isUsed: Bool = false
             let source = SnapshotSource(client: client, allowsFenced: allowFenced)
             try await source.first(canRetry: { !file.hasStreamed }) { index in
@@ -141,19 +164,24 @@ struct SnapshotCommand: AsyncParsableCommand {
             }
         }
 
+        /// Warns if a Martlet member sends an export, which is not a complete backup.
         private static func download(
             from index: Int, _ client: KVClient, to write: ([UInt8]) throws -> Void
         ) async throws {
-            var progress = ProgressLine()
-            defer { progress.finish() }
-            // This takes seconds if the member is writing one of its own snapshots.
-            progress.show("waiting for \(client.endpoints[index]) to start the snapshot")
-            var byteCount = 0
-            _ = try await client.snapshot(at: index) { bytes in
+            var isEtcdFormat: Bool?
+            try await SnapshotCommand.download(from: index, client) { bytes in
+                isEtcdFormat = isEtcdFormat ?? EtcdBackup.hasMagicNumber(bytes)
                 try write(bytes)
-                byteCount += bytes.count
-                progress.show("\(byteCount >> 20) MiB received")
             }
+            guard isEtcdFormat == true, let status = try? await client.status(at: index),
+                status.report.version != nil
+            else { return }
+            Output.printError(
+                """
+                warning: \(client.endpoints[index]) has --snapshot-format etcd, so the snapshot has \
+                no change history, last wills or pending confirmations; for a complete backup, use \
+                a member without that setting
+                """)
         }
     }
 

@@ -28,8 +28,10 @@ struct SnapshotFile {
     var name: String { input.name }
     var contentByteCount: Int { input.byteCount - (hasHash ? Self.hashByteCount : 0) }
 
-    init(_ path: String) throws(CommandFailure) {
-        input = try InputFile(path)
+    init(_ path: String) throws(CommandFailure) { try self.init(try InputFile(path)) }
+
+    init(_ input: InputFile) throws(CommandFailure) {
+        self.input = input
         hasHash = input.byteCount % Self.sectorByteCount == Self.hashByteCount
         guard input.byteCount >= Self.startByteCount else {
             throw CommandFailure(
@@ -82,17 +84,18 @@ struct SnapshotFile {
         }
         try checkHash()
         guard writer != .etcd else { return }
-        try SnapshotContainer.read(input, byteCount: contentByteCount, clusterID: clusterID) { _ in
-        }
+        try SnapshotContainer.read(
+            input, byteCount: contentByteCount, clusterID: clusterID, progress: { _ in }
+        ) { _ in }
     }
 
-    /// Loads the store from a Martlet snapshot.
-    func loadStore(clusterID: UInt64) throws -> Store {
+    /// Loads the store from a Martlet snapshot. `progress` receives the number of bytes read.
+    func loadStore(clusterID: UInt64, progress: (Int) -> Void = { _ in }) throws -> Store {
         var decoder = SnapshotDecoder()
         do {
-            try SnapshotContainer.read(input, byteCount: contentByteCount, clusterID: clusterID) {
-                try decoder.feed($0)
-            }
+            try SnapshotContainer.read(
+                input, byteCount: contentByteCount, clusterID: clusterID, progress: progress
+            ) { try decoder.feed($0) }
             return try decoder.finish()
         } catch let error as SnapshotError {
             throw CommandFailure("\(name) \(Self.text(error))")

@@ -1,4 +1,3 @@
-import EtcdWire
 import KVClient
 import KVCore
 
@@ -12,36 +11,23 @@ struct SnapshotSummary: Equatable {
     let keyCount: Int
     let byteCount: Int
 
-    init(file path: String) throws {
-        let file = try SnapshotFile(path)
+    init(file path: String) throws { try self.init(try SnapshotFile(path)) }
+
+    init(_ file: SnapshotFile) throws {
         try file.checkHash()
         byteCount = file.input.byteCount
         switch file.writer {
         case .martlet(let clusterID):
-            let store = try file.loadStore(clusterID: clusterID)
+            var store: Store = try file.loadStore(clusterID: clusterID)
             hash = store.stateHash
             revision = store.revision
-            keyCount = Self.liveKeyCount(store)
+            keyCount = store.takeView().liveKeyCount
         case .etcd:
             var store = StoreImport()
             let summary = try file.importStore(into: &store)
             hash = UInt64(summary.hash)
             revision = summary.revision
             keyCount = store.keyCount
-        }
-    }
-
-    /// Counts the keys that exist at the snapshot's revision. The store's own count includes
-    /// deleted keys that still have history.
-    private static func liveKeyCount(_ store: borrowing Store) -> Int {
-        var everything = RangeRequest()
-        everything.key = [0]
-        everything.rangeEnd = [0]
-        everything.countOnly = true
-        do throws(EtcdError) {
-            return Int(try store.range(everything).count)
-        } catch {
-            preconditionFailure("counting all keys cannot fail: \(error)")
         }
     }
 }

@@ -5,7 +5,7 @@ import Glibc
 import KVCore
 import Replica
 
-/// Reads the data directory of a stopped member, to restore a cluster after quorum loss. It never
+/// Reads the data directory of a stopped member, for a restore or an export. It never
 /// modifies the directory.
 enum StoppedMember {
     /// Nil unless the path is a directory.
@@ -41,6 +41,15 @@ enum StoppedMember {
         let store = try wholeState(recovered, directory)
         withExtendedLifetime(lock) {}
         return store
+    }
+
+    /// Describes the end of the log, by which an operator chooses among surviving members.
+    static func logEnd(of store: borrowing Store, in directory: String, action: String) -> String {
+        """
+        the log in \(directory) ends with entry \(store.appliedIndex) of term \
+        \(store.appliedTerm); among several surviving members, \(action) the one with the highest \
+        term, then the highest entry
+        """
     }
 
     private static func identity(

@@ -44,6 +44,15 @@ final class InputFile {
         modifiedMilliseconds = 0
     }
 
+    /// Reads a temporary file that the caller has filled from a stream.
+    init(duplicating file: Int32, name: String) throws(CommandFailure) {
+        var status: stat = stat()
+        guard fstat(file, &status) == 0, case let copy = fcntl(file, F_DUPFD_CLOEXEC, 0), copy >= 0
+        else { throw FileIO.failure("cannot open", name) }
+        (self.name, descriptor, byteCount) = (name, copy, Int(status.st_size))
+        (isStreamed, modifiedMilliseconds) = (true, 0)
+    }
+
     private static func copy(_ source: Int32, name: String) throws(CommandFailure) -> (Int32, Int) {
         let copy: Int32 = try ChildProcess.unnamedFile([])
         var byteCount: Int = 0

@@ -129,10 +129,15 @@ struct FullDiskTests {
 
         await client.connection.close()
         cluster.kill9(0)
-        try cluster.start(0)
+        try cluster.start(0, cluster.arguments(0) + ["--snapshot-format=etcd"])
         try await cluster.waitUntilServing()
         client = try await RawClient.connect(port: cluster.clientPorts[0])
         #expect(try await client.count(prefix: "load/") == written)
+        disk.fill()
+        let export = try run(
+            ProcessCluster.program("kvctl").path,
+            ["snapshot", "export", backup + ".db", "--endpoints", cluster.endpoints])
+        #expect(export.output.hasSuffix(": \(written) keys\n"), "\(export)")
         try disk.makeRoom()
         try await eventually("\(cluster.log(0))") {
             (try? await client.put("load/last", bytes: [1])) != nil

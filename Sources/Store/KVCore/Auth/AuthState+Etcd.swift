@@ -1,6 +1,6 @@
 import EtcdWire
 
-/// The import of users and roles from etcd's stored format.
+/// The import and export of users and roles in etcd's stored format.
 extension AuthState {
     /// Adds an `authpb.Role`. Older etcd versions accepted permissions with an empty key range;
     /// they grant nothing and are dropped.
@@ -38,6 +38,30 @@ extension AuthState {
             AuthEntry(.addUser(name, passwordHash: hasPassword ? hash : nil), tokenSecret: []))
         for role in roles where role == Self.root || self.roles[role] != nil {
             _ = try apply(AuthEntry(.grantRole(role, user: name), tokenSecret: []))
+        }
+    }
+
+    /// Each role's name and `authpb.Role`.
+    package func etcdRoles() -> [(key: [UInt8], value: [UInt8])] {
+        roles.items.map { role in
+            var message: [UInt8] = []
+            WireWriter.appendBytes(1, role.name[...], to: &message)
+            for permission in role.permissions { permission.appendField(2, to: &message) }
+            return (role.name, message)
+        }
+    }
+
+    /// Each user's name and `authpb.User`.
+    package func etcdUsers() -> [(key: [UInt8], value: [UInt8])] {
+        users.items.map { user in
+            var message: [UInt8] = []
+            WireWriter.appendBytes(1, user.name[...], to: &message)
+            WireWriter.appendBytes(2, (user.passwordHash ?? [])[...], to: &message)
+            for role in user.roles { WireWriter.appendPresentBytes(3, role[...], to: &message) }
+            let options: WireWriter.OpenMessage = WireWriter.beginMessage(4, to: &message)
+            WireWriter.appendBool(1, user.passwordHash == nil, to: &message)
+            WireWriter.endMessage(options, to: &message)
+            return (user.name, message)
         }
     }
 

@@ -54,6 +54,15 @@ public struct Permission: Equatable, Sendable {
         self.init(access, key: key, rangeEnd: rangeEnd)
     }
 
+    /// Appends the permission as a field of type `authpb.Permission`.
+    package func appendField(_ field: UInt32, to message: inout [UInt8]) {
+        let open: WireWriter.OpenMessage = WireWriter.beginMessage(field, to: &message)
+        WireWriter.appendUInt64(1, UInt64(access.rawValue), to: &message)
+        WireWriter.appendBytes(2, key[...], to: &message)
+        WireWriter.appendBytes(3, rangeEnd[...], to: &message)
+        WireWriter.endMessage(open, to: &message)
+    }
+
     var range: KeyRange { KeyRange(key: key[...], rangeEnd: rangeEnd[...]) }
 
     /// Whether the range can contain a key. etcd rejects other permissions too.

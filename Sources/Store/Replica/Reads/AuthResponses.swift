@@ -60,13 +60,7 @@ extension NodeState {
             guard let permissions = store.auth.permissions(ofRole: name) else {
                 throw .roleNotFound
             }
-            for permission in permissions {
-                let open = WireWriter.beginMessage(2, to: &message)
-                WireWriter.appendUInt64(1, UInt64(permission.access.rawValue), to: &message)
-                WireWriter.appendBytes(2, permission.key[...], to: &message)
-                WireWriter.appendBytes(3, permission.rangeEnd[...], to: &message)
-                WireWriter.endMessage(open, to: &message)
-            }
+            for permission in permissions { permission.appendField(2, to: &message) }
         case .roles:
             try store.checkRoot(principal)
             for name in store.auth.roleNames { WireWriter.appendBytes(2, name[...], to: &message) }

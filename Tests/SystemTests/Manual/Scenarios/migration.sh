@@ -1,4 +1,4 @@
-# shellcheck shell=bash source=/dev/null
+# shellcheck shell=bash source=/dev/null disable=SC2154
 source ./harness.sh
 
 tar -xOf "$REPOSITORY/Tests/Etcd/EtcdBackupTests/Samples.tar.xz" 3.5.db >etcd.db
@@ -20,6 +20,22 @@ scenario() {
     kvctl --endpoints 10.0.0.5:2379 put /mirrored value
     background mirror
     eventually has_value /mirrored value
-    stop mirror n1 n2 n3
+    kvctl --endpoints 10.0.0.5:2379 put /last "write $round"
+    example marker
+    stop mirror
+    has_value /last "write $round"
+
+    example export
+    etcdctl snapshot status for-etcd.db
+    kvctl snapshot save backup.snap
+    stop n1
+    mv n1 /var/lib/martlet
+    example offline
+    mv /var/lib/martlet n1
+    member 1 --initial-cluster "$(three_members)" --snapshot-format etcd
+    serving 1 2 3
+    example pipeline
+    for file in from-backup.db from-member.db pipeline.db; do cmp for-etcd.db $file; done
+    stop n1 n2 n3
 }
 twice scenario

@@ -1,0 +1,163 @@
+import ArgumentParser
+import ClientCommand
+import Crypto
+import EtcdBackup
+import FileAccess
+import Glibc
+import KVClient
+import KVCore
+
+extension SnapshotCommand {
+    struct Export: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Write an etcd snapshot of a cluster, a snapshot or a stopped member.",
+            discussion: """
+                `etcdutl snapshot restore` accepts FILE. It has the store's revision, the keys with \
+                their revisions and versions, the leases, and the users and roles. Older revisions \
+                are marked compacted. etcd has no validation rules, change history, last wills or \
+                pending confirmations; the command reports how many the source has.
+
+                Without --from, a snapshot is downloaded as by `snapshot save`, into a temporary \
+                file in $TMPDIR. The source is verified and loaded into memory before anything is \
+                written. FILE gets its name only after it is complete and synced.
+
+                  kvctl snapshot export etcd.db
+                  kvctl snapshot export etcd.db --from /var/lib/martlet
+                """)
+
+        @Argument(help: "The destination file, or - for standard output.", completion: .file())
+        var file: String
+
+        @Option(
+            name: .customLong("from"),
+            help: ArgumentHelp(
+                """
+                A snapshot, - for standard input, or a stopped member's data directory. (default: \
+                the cluster at --endpoints)
+                """, valueName: "source"), completion: .file())
+        var source: String?
+
+        @Flag(help: "Also export a fenced member, or one in a restore conflict.")
+        var allowFenced: Bool = false
+
+        @OptionGroup var globals: GlobalOptions
+
+        func run() async throws {
+            let output: OutputFile = try SnapshotCommand.openOutput(file)
+            if case .file = output.destination { try checkIsNoBackup() }
+            let report: ExportReport
+            if let source {
+                report = try write(try Self.load(source), to: output)
+            } else {
+                let download: SnapshotFile = try await download()
+                switch download.writer {
+                case .martlet(let clusterID):
+                    report = try write(try Self.load(download, clusterID: clusterID), to: output)
+                case .etcd: report = try copy(download, to: output)
+                }
+            }
+            try output.commit(isSynced: true)
+            if output.destination == .standardOutput {
+                Output.note(report.headline(destination: "standard output"))
+            } else {
+                Output.write(globals.printer.exported(report, path: file))
+            }
+            for warning in report.warnings { Output.printError("warning: \(warning)") }
+        }
+
+        /// Protects a backup that was meant as the source, or is given as both.
+        private func checkIsNoBackup() throws(CommandFailure) {
+            guard case .martlet? = (try? SnapshotFile(file))?.writer else { return }
+            throw CommandFailure.usage(
+                """
+                \(file) is a Martlet snapshot, which the export would replace; to export it, pass \
+                --from \(file) and another FILE
+                """)
+        }
+
+        // MARK: Sources
+
+        private func download() async throws -> SnapshotFile {
+            let client: KVClient = try globals.makeClient()
+            return try await SnapshotSource(client: client, allowsFenced: allowFenced).first {
+                (index: Int) in
+                let name: String = "the snapshot of \(client.endpoints[index])"
+                // After a linearizable read, the member has applied every acknowledged write.
+                let isCurrent: Bool = (try? await client.checkHealth(at: index)) != nil
+                let copy: Int32 = try ChildProcess.unnamedFile([])
+                defer { close(copy) }
+                try await SnapshotCommand.download(from: index, client) {
+                    try FileIO.writeAll($0, to: copy, name: "a copy of \(name) in $TMPDIR")
+                }
+                if !isCurrent {
+                    Output.printError(
+                        """
+                        warning: no quorum confirmed that \(name) has every acknowledged write; if \
+                        the cluster still serves, export again from a healthy member
+                        """)
+                }
+                return try SnapshotFile(try InputFile(duplicating: copy, name: name))
+            }
+        }
+
+        private static func load(_ source: String) throws -> StoreView {
+            if source != FileDestination.dash, StoppedMember.status(source) != nil {
+                var progress: ProgressLine = ProgressLine()
+                defer { progress.finish() }
+                progress.show("reading \(source)")
+                var clusterID: UInt64 = 0
+                var store: Store = try StoppedMember.wholeState(in: source, clusterID: &clusterID)
+                progress.finish()
+                Output.note(StoppedMember.logEnd(of: store, in: source, action: "export"))
+                return store.takeView()
+            }
+            let snapshot: SnapshotFile = try SnapshotFile(source)
+            guard case .martlet(let clusterID) = snapshot.writer else {
+                throw CommandFailure(
+                    "\(snapshot.name) already has etcd's format; pass it to `etcdutl snapshot restore`"
+                )
+            }
+            try snapshot.checkHash()
+            return try load(snapshot, clusterID: clusterID)
+        }
+
+        private static func load(_ snapshot: SnapshotFile, clusterID: UInt64) throws -> StoreView {
+            var progress: ProgressLine = ProgressLine()
+            defer { progress.finish() }
+            var store: Store = try snapshot.loadStore(clusterID: clusterID) { byteCount in
+                progress.show(share("read", byteCount, of: snapshot.contentByteCount))
+            }
+            return store.takeView()
+        }
+
+        // MARK: Output
+
+        private func write(_ view: StoreView, to output: OutputFile) throws -> ExportReport {
+            var progress: ProgressLine = ProgressLine()
+            defer { progress.finish() }
+            progress.show("sorting \(Words.count(view.liveKeyCount, "key"))")
+            var export: EtcdExport = EtcdExport(view)
+            var hash: SHA256 = SHA256()
+            var byteCount: Int = 0
+            while let bytes = export.next() {
+                hash.update(data: bytes)
+                try output.write(bytes)
+                byteCount += bytes.count
+                progress.show(Self.share("written", byteCount, of: export.byteCount))
+            }
+            try output.write(Array(hash.finalize()))
+            return ExportReport(view, byteCount: byteCount + SHA256.byteCount)
+        }
+
+        /// Passes on the download from a member that has done the export itself, or from etcd.
+        private func copy(_ download: SnapshotFile, to output: OutputFile) throws -> ExportReport {
+            let report: ExportReport = ExportReport(try SnapshotSummary(download))
+            try download.input.forEachPiece(of: download.input.byteCount) { try output.write($0) }
+            return report
+        }
+
+        private static func share(_ verb: String, _ byteCount: Int, of total: Int) -> String {
+            "\(byteCount >> 20) of \(total >> 20) MiB \(verb)"
+        }
+    }
+}
