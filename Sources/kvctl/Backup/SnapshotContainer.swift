@@ -21,7 +21,12 @@ enum SnapshotContainer {
             }
             try reader.finish()
         } catch let error as SnapshotError {
-            throw CommandFailure("\(file.name) \(error)")
+            let remedy: String =
+                switch error {
+                case .corrupt, .truncated: "; use another copy or an older backup"
+                case .unsupportedVersion, .foreign: ""
+                }
+            throw CommandFailure("\(file.name) \(error)\(remedy)")
         }
     }
 }
