@@ -37,7 +37,7 @@ else
 fi
 
 check etcd_round_trip.py "$programs" "$etcd"
-check etcd_round_trip.py "$programs" "$etcd" 250000 1000000
+check etcd_round_trip.py "$programs" "$etcd" 100000 1000000
 
 check consul_contract.py consul "$consul/bin/consul"
 check consul_contract.py martlet "$programs"
