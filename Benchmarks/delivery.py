@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO
 
@@ -18,6 +18,9 @@ import lone_member
 KEYS, CHANGES, DIRECTORY_CHANGES = 1_000, 300, 15
 FILE_COUNTS = (1_000, 2_500, 5_000, 10_000)
 PAUSE_SECONDS = 0.05
+
+start_member: Callable[[str, str], tuple["subprocess.Popen[bytes]", int]] = lone_member.start
+stop_member: Callable[["subprocess.Popen[bytes]"], None] = lone_member.stop
 
 # Prints a line at its start and for each SIGHUP.
 PROGRAM = """
@@ -114,13 +117,13 @@ def measure_directory(programs: str, store: Store, folder: str) -> None:
 
 
 def main(programs: str, folder: str) -> None:
-    server, port = lone_member.start(programs, f"{folder}/data")
+    server, port = start_member(programs, f"{folder}/data")
     try:
         store = Store(port)
         measure_signal(programs, store, folder)
         measure_directory(programs, store, folder)
     finally:
-        lone_member.stop(server)
+        stop_member(server)
 
 
 if __name__ == "__main__":
