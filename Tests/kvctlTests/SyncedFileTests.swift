@@ -144,6 +144,19 @@ import Testing
         }
     }
 
+    @Test("a key that overrides spring.profiles.active also selects that profile")
+    func overriddenProfile() throws {
+        let pairs = [
+            ("cfg/application.yml", "spring.profiles.active: dev"),
+            ("cfg/application-dev.yml", "a: dev"),
+            ("cfg/application-prod.yml", "a: prod"), ("cfg/spring/profiles/active", "prod"),
+        ]
+        #expect(try expanded(pairs) == "A=prod\nSPRING_PROFILES_ACTIVE=prod\n")
+        #expect(throws: CommandFailure.self) {
+            try content(pairs, .variables, flags: ["--expand", "--config-profile", "dev"])
+        }
+    }
+
     @Test("a profile file applies if it is the watched key")
     func watchedProfile() throws {
         let key = "cfg/.env.prod"

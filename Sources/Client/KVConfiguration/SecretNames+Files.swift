@@ -7,11 +7,11 @@ extension SecretNames {
     ///   - sections: the file's content.
     ///   - format: its syntax, which the result has too.
     ///   - directory: the path that its settings are relative to.
-    func redact(_ sections: [DocumentSection], _ format: DocumentFormat, in directory: String)
+    func redact(_ sections: [DocumentNode], _ format: DocumentFormat, in directory: String)
         -> String
     {
         let documents: [DocumentNode] = sections.map { section in
-            section.content.removingLeaves { name, node in
+            section.removingLeaves { name, node in
                 covers(name, node, in: directory)
                     || format == .env && cover(variable: name, in: directory)
             }

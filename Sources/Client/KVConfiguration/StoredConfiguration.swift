@@ -13,7 +13,7 @@ struct StoredConfiguration: Sendable {
     /// What the files of one directory supply.
     private struct Directory: Sendable {
         let layers: [(file: String, document: StoredDocument)]
-        let knownProfiles: Set<String>
+        let resolved: DocumentLayers
     }
 
     /// The result of an update.
@@ -33,6 +33,7 @@ struct StoredConfiguration: Sendable {
     /// The names of the entries that have a format, by their directory.
     private var files: [String: Set<String>] = [:]
     private var directories: [String: Result<Directory, KVConfigurationError>] = [:]
+    private var changedDirectories: Set<String> = []
 
     init(providerName: String, prefix: String, secrets: SecretNames, expansion: Expansion? = nil) {
         self.expansion = expansion
@@ -45,7 +46,7 @@ struct StoredConfiguration: Sendable {
     var unknownProfiles: [String] {
         expansion?.selection.profiles.filter { profile in
             !directories.values.contains {
-                (try? $0.get())?.knownProfiles.contains(profile) ?? true
+                (try? $0.get())?.resolved.knownProfiles.contains(profile) ?? true
             }
         } ?? []
     }
@@ -55,14 +56,15 @@ struct StoredConfiguration: Sendable {
     /// Replaces all entries.
     mutating func replace(with pairs: [(key: String, value: [UInt8])]) -> UpdateResult {
         let before = entries
-        (entries, files, directories) = ([:], [:], [:])
+        changedDirectories = Set(files.keys)
+        (entries, files) = ([:], [:])
         var taken = UpdateResult()
         for (key, value) in pairs {
             guard let name = name(of: key) else { continue }
             put(value, under: name, replacing: before[name], &taken)
         }
         taken.hasChanges = entries != before
-        resolveChangedDirectories()
+        resolveChangedDirectories(&taken)
         return taken
     }
 
@@ -79,11 +81,11 @@ struct StoredConfiguration: Sendable {
                 put(Array(event.kv.value), under: name, replacing: entries[name], &taken)
             } else if let removed = entries.removeValue(forKey: name) {
                 files[Self.directory(of: name)]?.remove(name)
-                if removed.format != nil { directories[Self.directory(of: name)] = nil }
+                if removed.format != nil { changedDirectories.insert(Self.directory(of: name)) }
                 taken.hasChanges = true
             }
         }
-        resolveChangedDirectories()
+        resolveChangedDirectories(&taken)
         return taken
     }
 
@@ -95,7 +97,7 @@ struct StoredConfiguration: Sendable {
             value, fileName: Self.fileName(of: name), expansion: expansion, replacing: before)
         if entry.format != nil {
             files[Self.directory(of: name), default: []].insert(name)
-            directories[Self.directory(of: name)] = nil
+            changedDirectories.insert(Self.directory(of: name))
         }
         entries[name] = entry
         guard entry != before else { return }
@@ -106,12 +108,21 @@ struct StoredConfiguration: Sendable {
                 place: prefix + name, cause: "\(error); the previous version stays in use"))
     }
 
-    private mutating func resolveChangedDirectories() {
-        for (directory, names) in files where directories[directory] == nil {
-            directories[directory] = Result { [self] () throws(KVConfigurationError) in
-                try resolve(names)
+    /// Files that do not fit together are treated like an invalid document: the previous settings
+    /// stay in use.
+    private mutating func resolveChangedDirectories(_ taken: inout UpdateResult) {
+        for directory in changedDirectories.sorted() {
+            do throws(KVConfigurationError) {
+                directories[directory] = .success(try resolve(files[directory] ?? []))
+            } catch {
+                if case .success(let previous)? = directories[directory], !previous.layers.isEmpty {
+                    taken.documentErrors.append(error)
+                } else {
+                    directories[directory] = .failure(error)
+                }
             }
         }
+        changedDirectories = []
     }
 
     private func resolve(_ names: Set<String>) throws(KVConfigurationError) -> Directory {
@@ -125,11 +136,13 @@ struct StoredConfiguration: Sendable {
             case .broken(let reason): throw invalidDocument(name, reason)
             case .plain, .document, nil: return []
             }
+        } invalid: { file, error in
+            invalidDocument(paths[file, default: file], "\(error)")
         }
         return Directory(
             layers: resolved.layers.compactMap { layer in
                 StoredDocument(layer.settings).map { (paths[layer.file, default: layer.file], $0) }
-            }, knownProfiles: resolved.knownProfiles)
+            }, resolved: resolved)
     }
 
     /// The key without the prefix.
@@ -250,11 +263,25 @@ struct StoredConfiguration: Sendable {
                 switch entry.lastValid?.reading {
                 case .document(let document): document.json(without: secrets, at: scope)?.text
                 case .file(let sections):
-                    entry.format.map { secrets.redact(sections, $0, in: scope) }
+                    entry.format.map {
+                        secrets.redact(documents(of: name, sections, $0), $0, in: scope)
+                    }
                 case .plain, .broken, nil: nil
                 }
             return text.map { (prefix + name, Array($0.utf8)) }
         }
+    }
+}
+
+extension StoredConfiguration {
+    /// What the cache must keep of a file. The references of a `.env` file are replaced, because
+    /// they may lead to a secret that the cache omits.
+    fileprivate func documents(
+        of name: String, _ sections: [DocumentSection], _ format: DocumentFormat
+    ) -> [DocumentNode] {
+        guard format == .env else { return sections.map(\.content) }
+        let layers = (try? directories[Self.directory(of: name)]?.get())?.resolved.layers ?? []
+        return layers.filter { $0.file == Self.fileName(of: name) }.map(\.settings)
     }
 }
 

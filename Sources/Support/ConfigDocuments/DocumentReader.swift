@@ -30,8 +30,13 @@ package enum DocumentReader {
                 try DocumentSection(DocumentNode(members: members, line: 1))
             }
         case .env:
-            let members = try DotenvParser.parse(text, undefinedVariables: .reject)
-            return [try DocumentSection(DocumentNode(members: members, line: 1))]
+            let assignments: [DotenvAssignment] = try DotenvParser.parse(text)
+            // A profile's file can refer to its base file. `DocumentLayers` checks that.
+            let members = try resolve(assignments, allowsUndefined: name.hasPrefix(".env."))
+            return [
+                try DocumentSection(
+                    DocumentNode(members: members, line: 1), assignments: assignments)
+            ]
         case .toml: return [try DocumentSection(TOMLReader.parse(text))]
         case .json:
             let root = try json(convention == .dotnet ? JSONComments.blanked(text) : text)
@@ -75,7 +80,17 @@ package enum DocumentReader {
     /// variables that it does not set.
     package static func checkDotenv(_ bytes: [UInt8]) throws(DocumentError) {
         try requireUniqueNames(
-            DotenvParser.parse(DocumentText.decode(bytes), undefinedVariables: .allow))
+            resolve(DotenvParser.parse(DocumentText.decode(bytes)), allowsUndefined: true))
+    }
+
+    private static func resolve(_ assignments: [DotenvAssignment], allowsUndefined: Bool)
+        throws(DocumentError) -> [DocumentNode.Member]
+    {
+        do throws(DotenvResolver.Failure) {
+            return try DotenvResolver.resolve([assignments], allowsUndefined: allowsUndefined)[0]
+        } catch {
+            throw error.error
+        }
     }
 
     /// Spring ignores a `#---` next to a comment. Here it still counts if a condition follows, so

@@ -38,7 +38,7 @@ struct DeliveryOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "With --expand, apply only these files of their directory. The last one wins.",
+            "With --expand, apply only these files of their directory, and their profiles. The last one wins.",
             valueName: "file,…"))
     var layer: [String] = []
 
@@ -71,6 +71,11 @@ struct DeliveryOptions: ParsableArguments {
         ]
         if let flag = names.first(where: { $0.values.contains("") })?.flag {
             throw ValidationError("\(flag) has an empty name")
+        }
+        if Set([env, json, dir].compactMap(\.self)).count
+            < [env, json, dir].count(where: { $0 != nil })
+        {
+            throw ValidationError("--env, --json and --dir need different paths")
         }
         if layer.contains(where: { $0.contains("/") }) {
             throw ValidationError("--layer takes file names without a directory")

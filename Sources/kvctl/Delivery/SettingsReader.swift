@@ -12,6 +12,8 @@ struct SettingsReader {
         var selection: LayerSelection = LayerSelection()
         /// Whether a selected profile that nothing mentions is an error.
         var requiresKnownProfiles: Bool = true
+        /// Whether the profiles come from the output of a first reading.
+        fileprivate(set) var followsOutput: Bool = false
     }
 
     /// Configuration formats that users may expect `--expand` to read.
@@ -19,8 +21,8 @@ struct SettingsReader {
         "cfg", "conf", "config", "hcl", "hocon", "ini", "json5", "jsonc", "tfvars", "xml",
     ]
 
-    private let format: SettingList.Format
-    private let expansion: Expansion?
+    private var format: SettingList.Format
+    private var expansion: Expansion?
     private var knownProfiles: Set<String> = []
     private var activeProfiles: Set<String> = []
     private var fileNames: Set<String> = []
@@ -45,7 +47,37 @@ struct SettingsReader {
                 list.override(with: plain(keys, prefix))
             }
         }
-        if let expansion { try checkSelection(expansion) }
+        guard var expansion else { return }
+        // A key or a later prefix may have overridden the base file's choice. The program must not
+        // be told one profile and get the values of another.
+        if let told = profilesInOutput, !knownProfiles.isEmpty,
+            !activeProfiles.isSuperset(of: told),
+            expansion.selection.profiles != told
+        {
+            guard expansion.selection.profiles.isEmpty || !expansion.requiresKnownProfiles else {
+                throw CommandFailure(
+                    "spring.profiles.active is \(told.joined(separator: ",")), which contradicts "
+                        + "--config-profile; remove one of them")
+            }
+            if !expansion.followsOutput {
+                (expansion.selection.profiles, expansion.requiresKnownProfiles) = (told, false)
+                expansion.followsOutput = true
+                self = try SettingsReader(prefixes, as: format, expansion: expansion)
+                return
+            }
+        }
+        try checkSelection(expansion)
+    }
+
+    /// The profiles that a Spring application would activate, given this output.
+    private var profilesInOutput: [String]? {
+        let names: [[UInt8]] = ["SPRING_PROFILES_ACTIVE", "spring.profiles.active"].map {
+            Array($0.utf8)
+        }
+        return list.settings.last { names.contains($0.identity) }.map {
+            String(decoding: $0.value, as: UTF8.self).split { $0 == "," || $0.isWhitespace }
+                .map(String.init)
+        }
     }
 
     private mutating func representableKeys(of prefix: PrefixValues) -> [[UInt8]] {
@@ -159,10 +191,12 @@ struct SettingsReader {
                     "\(String(rawBytes: key)), \(error)"
                         + (error.isAboutEncoding ? ", or name its encoding with --encoding" : ""))
             }
+        } invalid: { file, error in
+            CommandFailure("\(String(rawBytes: files[file] ?? [])), \(error)")
         }
         fileNames.formUnion(files.keys)
         knownProfiles.formUnion(resolved.knownProfiles)
-        activeProfiles.formUnion(resolved.activeProfiles.intersection(resolved.knownProfiles))
+        activeProfiles.formUnion(resolved.activeProfiles)
         return resolved.layers
     }
 
@@ -192,7 +226,8 @@ struct SettingsReader {
         guard !known.isEmpty, selection.profiles.isEmpty || !expansion.requiresKnownProfiles else {
             return
         }
-        let active: String = activeProfiles.sorted().joined(separator: ", ")
+        let active: String = activeProfiles.intersection(knownProfiles).sorted().joined(
+            separator: ", ")
         warnings.append(
             "of the profiles \(known), \(active.isEmpty ? "none is active" : "active: \(active)"); "
                 + "choose with --config-profile")

@@ -220,7 +220,7 @@ struct SyncedDirectory {
 
     private static func conflict(_ path: [UInt8], _ root: OpenDirectory) -> CommandFailure {
         CommandFailure(
-            "\(root.describe(path)) is in the way, and kvctl did not write it; move it away, or "
-                + "choose another directory")
+            "\(root.describe(path)) is in the way, and kvctl did not write it; move it away, "
+                + "and then restart kvctl or wait for the next change")
     }
 }

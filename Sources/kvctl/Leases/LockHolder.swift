@@ -33,15 +33,20 @@ struct LockHolder {
     /// Runs the command, and exits with its exit code.
     func run() async throws {
         let client: KVClient = try globals.makeClient()
-        let hint = Task { await Self.noteTwin(of: name, client) }
+        let hint = Task {
+            await Self.noteTwin(of: name, client)
+            try await noteOrdinaryKey(client)
+        }
         defer { hint.cancel() }
         try await Supervisor.supervise { supervisor in
             let isIdle = Atomic<Bool>(false)
+            let isHolder = Atomic<Bool>(false)
             do {
                 return try await client.withLock(
                     name.rawBytes, value: value, ttlSeconds: options.ttl.seconds,
                     timeout: options.timeout?.duration
                 ) { lock in
+                    isHolder.store(true, ordering: .relaxed)
                     guard command.isEmpty else { return try await runCommand(lock, supervisor) }
                     let pair = try await client.range(.keys(.key(lock.key)))
                     isIdle.store(true, ordering: .relaxed)
@@ -49,7 +54,10 @@ struct LockHolder {
                     while true { try await Task.sleep(for: .seconds(86_400)) }
                 }
             } catch let error as LockLostError {
-                throw CommandFailure("\(error)")
+                guard !isHolder.load(ordering: .relaxed) else { throw CommandFailure("\(error)") }
+                throw CommandFailure(
+                    "stopped waiting for \(name.shellQuoted): "
+                        + (error.cause.map { "\($0)" } ?? "the waiter's lease has ended"))
             } catch let error as LockTimeoutError {
                 throw CommandFailure(
                     "\(name.shellQuoted) is held by \(String(rawBytes: error.holder).shellQuoted)",
@@ -70,6 +78,17 @@ struct LockHolder {
         SlashHint.note(
             "\(String(rawBytes: twin).shellQuoted) is held, and is not the same as "
                 + "\(name.shellQuoted); did you mean that name?")
+    }
+
+    /// Every key under the lock's name is in its queue, and one without a lease never leaves.
+    private func noteOrdinaryKey(_ client: KVClient) async throws {
+        try await Task.sleep(for: .seconds(1))
+        guard let holder = try await client.leader(of: name.rawBytes), holder.lease == 0 else {
+            return
+        }
+        Output.printError(
+            "waiting for \(String(rawBytes: holder.key).shellQuoted), which has no lease and blocks "
+                + "the lock for ever; choose a name under which no data is stored")
     }
 
     private func runCommand(_ lock: LockHandle, _ supervisor: Supervisor) async throws -> Int32 {

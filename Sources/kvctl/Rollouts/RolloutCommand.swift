@@ -11,8 +11,8 @@ struct RolloutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rollout", abstract: "Manage canary rollouts of new values.",
         discussion: """
-            Rollouts reach subscribers that use kvctl watch --as NAME, KVConfigurationProvider or \
-            kvagent. All other clients see the stable values.
+            Rollouts reach subscribers that use --as NAME of kvctl run or watch, \
+            KVConfigurationProvider or kvagent. All other clients see the stable values.
 
               kvctl rollout start config --from ./new --to 10%
               kvctl rollout status config --wait

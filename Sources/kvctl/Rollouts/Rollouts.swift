@@ -146,7 +146,7 @@ struct Rollouts {
         Output.note(
             "kvctl: warning: \(rollout.target) matches no subscriber; "
                 + (count == 0
-                    ? "none is running for \(prefix). Start one with kvctl watch --as NAME"
+                    ? "none is running for \(prefix). Start one with kvctl run or watch --as NAME"
                     : "kvctl rollout status \(prefix) lists the \(count) running, and kvctl rollout "
                         + "widen selects more"))
     }

@@ -9,6 +9,8 @@ struct ConfigurationState: Sendable {
     var prefixes: [PrefixValues]
     /// Nil for values from the cache file.
     var revision: Int64?
+
+    var isEmpty: Bool { prefixes.allSatisfy(\.values.isEmpty) }
 }
 
 /// Where `kvctl run` gets its values: the cluster or the cache file.
@@ -39,6 +41,11 @@ struct ConfigurationSource: Sendable {
                 subscriber, client, to: .prefix(prefix), named: String(rawBytes: prefix))
         }.compactMap(\.self)
         cache = cachePath.map(ConfigurationCache.init)
+        if let cachePath, let records = cache?.read(), records.first?.key != "",
+            (try? FileIO.read(cachePath))?.isEmpty == false
+        {
+            throw .usage("\(cachePath) is not a cache file of kvctl run; choose another name")
+        }
     }
 
     // MARK: - The cluster
@@ -99,11 +106,12 @@ struct ConfigurationSource: Sendable {
             : .subscriber(subscriptions[index].updates)
     }
 
-    private func read() async throws(KVClientError) -> ConfigurationState {
+    /// Reads all prefixes at one revision.
+    func read(withStagedValues: Bool = true) async throws(KVClientError) -> ConfigurationState {
         var state = ConfigurationState(prefixes: [])
         for prefix in prefixes {
             var staged = StagedValues(revision: state.revision ?? 0)
-            if let subscriber = subscriptions.first?.identity {
+            if withStagedValues, let subscriber = subscriptions.first?.identity {
                 // The subscription has already warned if rollouts are not readable.
                 staged = try await client.stagedValues(
                     in: .prefix(prefix), as: subscriber, revision: staged.revision
@@ -120,10 +128,12 @@ struct ConfigurationSource: Sendable {
         return state
     }
 
-    /// Prints a hint for each prefix that has no keys.
+    /// Names each prefix that has no keys, unless all are empty, which is an error.
     func noteEmptyPrefixes(of state: ConfigurationState) async {
         for values in state.prefixes where values.values.isEmpty {
-            await SlashHint.note(for: values.prefix, client)
+            let hint: String? = await SlashHint(client).hint(forPrefix: values.prefix)
+            let plain: String = "no key starts with \(String(rawBytes: values.prefix).shellQuoted)"
+            SlashHint.note(hint ?? (state.isEmpty ? nil : plain))
         }
     }
 

@@ -27,7 +27,8 @@ struct ProgramRunner {
     private var isProven: Bool = false
     /// Whether the running process has received the reload signal.
     private var wasSignalled: Bool = false
-    private var lastProven: Version?
+    /// The last version that has run for the minimum uptime, or else the first one that ran.
+    private var previous: Version?
     /// The content with which the program has failed. It is not tried twice in a row.
     private var rejected: (content: Content, reason: String)?
 
@@ -97,7 +98,7 @@ struct ProgramRunner {
     }
 
     private mutating func version(of state: ConfigurationState) throws(CommandFailure) -> Version {
-        guard options.allowEmpty || state.prefixes.contains(where: { !$0.values.isEmpty }) else {
+        guard options.allowEmpty || !state.isEmpty else {
             let names = state.prefixes.map { String(rawBytes: $0.prefix).shellQuoted }
             throw CommandFailure(
                 "no key starts with \(names.joined(separator: " or ")); import the configuration, "
@@ -168,7 +169,11 @@ struct ProgramRunner {
             if isProven { recorder.record(.applied(state)) }
             return
         }
-        guard await supervisor.endSignal == nil else { return }
+        if let signal = await supervisor.endSignal {
+            return Output.printError(
+                "ignoring a change, because signal \(signal) has asked \(options.command[0]) to exit"
+            )
+        }
         do {
             if let signal = options.signal {
                 try write(next.content)
@@ -191,6 +196,7 @@ struct ProgramRunner {
             if options.signal == nil { try await start(current.content) }
             return
         }
+        previous = previous ?? current
         current = next
         beginProbation(of: next)
     }
@@ -212,24 +218,38 @@ struct ProgramRunner {
             beginProbation(of: current)
             return true
         }
-        guard status != ExitStatus.success else {
+        // A program that ends successfully after its first start has done its work.
+        guard status != ExitStatus.success || !isProven && changes > 1 else {
             if !isProven { prove(current) }
             return false
         }
-        let reason: String = "\(name) failed with exit code \(status)"
+        let reason: String =
+            "\(name) \(status == ExitStatus.success ? "ended" : "failed") with exit code \(status)"
         recorder.record(.failed(reason, current.state))
-        guard !isProven, let previous = lastProven, previous.content != current.content else {
-            return false
-        }
+        guard !isProven, let previous = await fallback(from: current) else { return false }
         Output.printError("\(reason); restarting it with the previous values")
         rejected = (current.content, reason)
         try write(previous.content)
         try await start(previous.content)
-        current = previous
+        (current, self.previous) = (previous, previous)
         // A failure with these values ends kvctl, and their success needs no new report.
         changes += 1
         isProven = true
         return true
+    }
+
+    /// Other values than those that have failed: the last ones that the program ran with, those in
+    /// the cache file, or a subscriber's stable ones.
+    private mutating func fallback(from failed: Version) async -> Version? {
+        if let previous, previous.content != failed.content { return previous }
+        var states: [ConfigurationState?] = [source.cachedState()]
+        if !source.subscriptions.isEmpty {
+            states.append(try? await source.read(withStagedValues: false))
+        }
+        for case let state? in states {
+            if let other = try? version(of: state), other.content != failed.content { return other }
+        }
+        return nil
     }
 
     private mutating func beginProbation(of version: Version) {
@@ -243,7 +263,7 @@ struct ProgramRunner {
     }
 
     private mutating func prove(_ version: Version) {
-        (isProven, lastProven) = (true, version)
+        (isProven, previous) = (true, version)
         recorder.record(.applied(version.state))
     }
 

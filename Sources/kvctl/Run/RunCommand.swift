@@ -63,7 +63,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(
         help: """
             A change counts as applied once the program has run this long with it. If the program \
-            fails sooner, it is restarted with the previous values. (default: 5s with --as, else 0)
+            exits sooner, it is restarted with the previous values. (default: 5s with --as, else 0)
             """)
     var minUptime: DurationArgument?
 
@@ -100,8 +100,9 @@ struct RunCommand: AsyncParsableCommand {
             throw ValidationError("a prefix is missing or empty; name one, such as /shop/")
         }
         if cache == "" { throw ValidationError("--cache has an empty name") }
-        if once, signal != nil || debounce != nil {
-            throw ValidationError("--once ignores changes; omit --signal and --debounce")
+        if once, signal != nil || debounce != nil || minUptime != nil {
+            throw ValidationError(
+                "--once ignores changes; omit --signal, --debounce and --min-uptime")
         }
         if noVariables, !delivery.hasFiles {
             throw ValidationError("--no-variables requires --env, --json or --dir")

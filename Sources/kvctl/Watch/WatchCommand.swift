@@ -131,15 +131,15 @@ struct WatchCommand: AsyncParsableCommand {
     /// Keeps a slip from emptying the files and restarting the application.
     private func checkEmptyStart(_ client: KVClient) async throws {
         let hints = SlashHint(client)
-        let slip: String?
-        if delivery.dir != nil {
-            slip = await hints.hint(forPrefix: emptyValues.prefix)
-        } else if range.isSingleKey {
-            slip = await hints.hint(forKey: range.key.rawBytes, directoryAdvice: "add --prefix")
-        } else {
-            return await range.noteNoMatch(client)
-        }
+        let slip: String? =
+            if case .key(let key) = keys {
+                await hints.hint(forKey: key, directoryAdvice: "add --prefix")
+            } else {
+                await hints.hint(forPrefix: emptyValues.prefix)
+            }
         if let slip { throw CommandFailure.usage(slip) }
+        Output.printError(
+            "warning: no key matches \(range.key.shellQuoted), so the files are empty")
     }
 
     private func show(_ instance: Subscription) async throws {

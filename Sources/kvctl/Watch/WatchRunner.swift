@@ -186,12 +186,13 @@ extension WatchRunner {
         return true
     }
 
-    /// Explains the delay if changes wait for a command that seems to run for ever.
+    /// Explains the delay if a command seems to run for ever; sooner if changes are waiting.
     fileprivate func noteWaitingChanges(in queue: ChangeQueue) async throws {
+        let end: ContinuousClock.Instant = .now + Self.longRun * 3
         try await Task.sleep(for: Self.longRun)
-        while await queue.isEmpty { try await Task.sleep(for: .seconds(1)) }
+        while await queue.isEmpty, .now < end { try await Task.sleep(for: .seconds(1)) }
         Output.printError(
-            "changes are waiting until \(command[0]) exits; to restart a program that keeps "
+            "changes wait until \(command[0]) exits; to restart a program that keeps "
                 + "running, use kvctl run")
     }
 

@@ -64,7 +64,7 @@ import Testing
                 """
             ],
             [
-                ".env": "PORT=1\nHOSTS=a,b\nNAME=x", ".env.prod": "PORT=2\nHOSTS=c",
+                ".env": "C=c\nPORT=1\nHOSTS=a,b\nNAME=x", ".env.prod": "PORT=2\nHOSTS=${C}",
                 ".env.dev": "NAME=y",
             ],
         ])
@@ -79,6 +79,14 @@ import Testing
             #expect(try configuration.content("name") == .string("x"))
             #expect(try configuration.content("hosts", .stringArray) == .stringArray(["c"]))
         }
+    }
+
+    @Test("an undefined reference in a profile's file keeps the previous settings")
+    func undefinedReference() throws {
+        var configuration = empty(profiles: ["prod"])
+        _ = configuration.put(["/app/.env": "A=1", "/app/.env.prod": "B=${A}"])
+        #expect(configuration.put(["/app/.env.prod": "B=${TYPO}"]).documentErrors.count == 1)
+        #expect(try configuration.content("b") == .string("1"))
     }
 
     @Test("files are opaque unless expansion is on")

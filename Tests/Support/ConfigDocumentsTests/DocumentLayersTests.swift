@@ -13,6 +13,8 @@ import Testing
                 Array(try #require(files[$0]).utf8),
                 as: #require(DocumentFormat(fileName: $0.utf8)),
                 named: $0)
+        } invalid: { _, error in
+            error
         }
         return resolved.layers.flatMap { $0.settings.settings() }.map { "\($0.name)=\($0.value)" }
             .sorted().joined(separator: " ")
@@ -23,6 +25,8 @@ import Testing
         arguments: [
             ["application.yml", "application-prod.yaml", "application-dev.yml"],
             ["bootstrap.yml", "application-prod.yml", "bootstrap-anything.yml"],
+            ["default.json", "prod.json", "preprod.json"],
+            ["app.yaml", "app.prod.yaml", "app.staging2.yaml"],
             ["appsettings.json", "appsettings.prod.json", "appsettings.Anything.json"],
             ["config.json", "config.prod.json", "config-Development.json"],
             ["default.json", "prod.json", "test.json"],
@@ -69,6 +73,41 @@ import Testing
             "application.yml": "l: [a, b]\nm: {max-size: 1, y: 1}", "application-p.yml": override,
         ]
         #expect(try settings(files, "p") == expected)
+    }
+
+    @Test("a listed base file keeps its profiles, and translations do not clash with their bundle")
+    func resources() throws {
+        let files = [
+            "application.yml": "a: 1", "application-prod.yml": "a: 2",
+            "messages.properties": "hi=en",
+            "messages_de.properties": "hi=de", "messages_pt_BR.properties": "hi=pt",
+        ]
+        #expect(try settings(files, "prod") == "a=2 hi=en")
+        #expect(try settings(files, "prod", layers: ["application.yml"]) == "a=2")
+    }
+
+    @Test("a name with colons overrides the nested form in appsettings")
+    func colons() throws {
+        let files = ["appsettings.json": #"{"A": {"B": 1}}"#, "appsettings.P.json": #"{"a:b": 2}"#]
+        #expect(try settings(files, "P") == "a:b=2")
+    }
+
+    @Test(
+        "a reference in a dotenv file means the value that the program gets",
+        arguments: [
+            ("H=h", "A=${H}$H${H:-x}", "A=hhh H=h"), ("H=dev\nU=${H}", "H=prod", "H=prod U=prod"),
+            ("H=dev\nU=${H}\nV=1", "H=prod\nV=${U}", "H=prod U=prod V=prod"),
+            ("P=a\nP=${P}:b", "P=${P}:c", "P=a:b:c"), ("A=${B:-x}", "B=1", "A=1 B=1"),
+        ])
+    func references(base: String, profile: String, expected: String) throws {
+        #expect(try settings([".env": base, ".env.prod": profile], "prod") == expected)
+    }
+
+    @Test("an undefined or circular reference is an error", arguments: ["C=${NONE}", "A=${B}"])
+    func wrongReferences(profile: String) {
+        #expect(throws: DocumentError.self) {
+            try settings([".env": "A=1\nB=${A}", ".env.prod": profile], "prod")
+        }
     }
 
     @Test("a .properties file overrides a YAML file of the same profile")

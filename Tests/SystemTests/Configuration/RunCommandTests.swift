@@ -144,6 +144,9 @@ struct RunCommandTests {
         #expect(try await once("/app", "--cache", harness.path("cache")).exitCode() == 7)
         let slip = try await once("app/")
         #expect(slip.output == "" && slip.errors.contains("did you mean /app/"), "\(slip.errors)")
+        #expect(try await once("/app", "/typo").errors.contains("no key starts with /typo/"))
+        try "mine".write(toFile: harness.path("notes"), atomically: true, encoding: .utf8)
+        #expect(try await once("/app", "--cache", harness.path("notes")).exitCode() == 2)
         #expect(try await once("none/", "--allow-empty").exitCode() == 0)
 
         harness.cluster.kill9(0)
@@ -196,6 +199,27 @@ struct RunCommandTests {
         #expect(workers.map { kill($0, 0) == 0 } == [false, true])
         runner.send(SIGKILL)
         try await eventually("the guard kills the rest") { kill(workers[1], 0) != 0 }
+    }
+
+    @Test(
+        "a program that exits too soon falls back to its first, cached or stable values",
+        arguments: ["first", "cached", "stable"])
+    func fallback(source: String) async throws {
+        _ = try await harness.client.put("app/x", "good")
+        let cache = harness.path("cache")
+        if source == "cached" {
+            _ = try harness.script(
+                "$KVCTL run app/ --once --cache \(cache) -- true; $KVCTL put app/x bad")
+        } else if source == "stable" {
+            _ = try harness.script("$KVCTL rollout start app/x bad --to 100% --continue-on-failure")
+        }
+        let runner = try run(
+            "app/", "--as", "n", "--min-uptime", "1h", "--cache", cache,
+            script: "echo $X >> seen; [ $X = good ] || exit \(source == "first" ? 0 : 3)")
+        guard source == "first" else { return try await expect("seen", ["bad", "good"], runner) }
+        try await expect("seen", ["good"], runner)
+        _ = try await harness.client.put("app/x", "bad")
+        try await expect("seen", ["good", "bad", "good"], runner)
     }
 
     @Test("without --min-uptime, a program that fails after a change ends kvctl")

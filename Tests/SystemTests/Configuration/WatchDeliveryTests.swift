@@ -49,7 +49,13 @@ struct WatchDeliveryTests {
         try "PORT=79\n".write(toFile: harness.path("env"), atomically: true, encoding: .utf8)
         let forgotten = try harness.kvctl("watch", "/app/", "--env", harness.path("env"))
         #expect(forgotten.code == 2 && forgotten.errors.contains("add --prefix"))
+        #expect(
+            try harness.kvctl("watch", "app/", "--prefix", "--env", harness.path("env")).code == 2)
         #expect(text("env") == "PORT=79\n")
+        let typo = try harness.start([
+            "watch", "/typo/", "--prefix", "--json", harness.path("json"),
+        ])
+        try await eventually("\(typo.errors)") { typo.errors.contains("no key matches /typo/") }
         let slash = try harness.kvctl("watch", "app/", "--dir", harness.path("live"))
         #expect(slash.code == 2 && slash.errors.contains("did you mean /app/"), "\(slash.errors)")
         #expect(!FileManager.default.fileExists(atPath: harness.path("live")))

@@ -118,6 +118,9 @@ struct KvctlLockTests {
         }
         let twin = try kvctl(cluster, "lock", "/job")
         try await eventually("\(twin.errors)") { twin.errors.contains("job is held") }
+        _ = try await store.put("data/key", "1")
+        let blocked = try kvctl(cluster, "lock", "data")
+        try await eventually("\(blocked.errors)") { blocked.errors.contains("has no lease") }
         let patient = try kvctl(cluster, "lock", "job", "--timeout", "1m", "--", "echo", "ran")
         try await eventually("it waits") { try await store.all(prefix: "job/").count == 2 }
         holder.send(SIGTERM)

@@ -2,8 +2,8 @@
 package struct LayerSelection: Equatable, Sendable {
     /// The active profiles. A later one overrides an earlier one.
     package var profiles: [String]
-    /// File names. In a directory that has one of them, only these apply, and a later one overrides
-    /// an earlier one.
+    /// File names. In a directory that has one of them, only these and their profile files
+    /// apply, and a later one overrides an earlier one.
     package var files: [String]
 
     package init(profiles: [String] = [], files: [String] = []) {
@@ -20,7 +20,8 @@ package struct DocumentLayers: Equatable, Sendable {
     /// The settings of one section that no other section overrides.
     package struct Layer: Equatable, Sendable {
         package let file: String
-        package let settings: DocumentNode
+        package fileprivate(set) var settings: DocumentNode
+        fileprivate var assignments: [DotenvAssignment]?
     }
 
     package private(set) var layers: [Layer] = []
@@ -33,9 +34,11 @@ package struct DocumentLayers: Equatable, Sendable {
     ///   - files: the names of the directory's configuration files, sorted.
     ///   - selection: the profiles or files that apply.
     ///   - read: returns a file's sections. It is not called for the files of inactive profiles.
+    ///   - invalid: makes the error for a file that does not fit with the others.
     package init<Failure: Error>(
         files: [String], selection: LayerSelection,
-        read: (String) throws(Failure) -> [DocumentSection]
+        read: (String) throws(Failure) -> [DocumentSection],
+        invalid: (_ file: String, DocumentError) -> Failure
     ) throws(Failure) {
         for family in FileFamily.families(of: files, selection) {
             var bases: [String: [DocumentSection]] = [:]
@@ -58,6 +61,7 @@ package struct DocumentLayers: Equatable, Sendable {
                 let sections = if let base = bases[file.name] { base } else { try read(file.name) }
                 stack += applicable(sections, of: file.name, Set(active))
             }
+            try Self.resolveReferences(in: &stack, invalid: invalid)
             // The application must not activate the base file's choice instead.
             if lists["active"] != nil, !selection.profiles.isEmpty, let file = stack.first?.file {
                 let member = DocumentNode.Member(
@@ -74,7 +78,22 @@ package struct DocumentLayers: Equatable, Sendable {
     ) -> [Layer] {
         knownProfiles.formUnion(sections.flatMap { $0.condition?.profiles ?? [] })
         return sections.filter { $0.condition?.holds(for: active) ?? true }
-            .map { Layer(file: file, settings: $0.settings) }
+            .map { Layer(file: file, settings: $0.settings, assignments: $0.assignments) }
+    }
+
+    private static func resolveReferences<Failure: Error>(
+        in stack: inout [Layer], invalid: (String, DocumentError) -> Failure
+    ) throws(Failure) {
+        let resolved: [[DocumentNode.Member]]
+        do throws(DotenvResolver.Failure) {
+            resolved = try DotenvResolver.resolve(
+                stack.map { $0.assignments ?? [] }, allowsUndefined: false)
+        } catch {
+            throw invalid(stack[error.file].file, error.error)
+        }
+        for index in stack.indices where stack[index].assignments != nil {
+            stack[index].settings = DocumentNode(members: resolved[index], line: 1)
+        }
     }
 
     /// The active profiles in Spring's order: included ones first, and each before its group.

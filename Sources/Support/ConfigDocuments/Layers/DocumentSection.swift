@@ -12,8 +12,10 @@ package struct DocumentSection: Equatable, Sendable {
     /// The settings of the form `spring.profiles.NAME`, by their name after that prefix. Each is a
     /// list of profiles.
     let profileLists: [String: [String]]
+    /// The lines of a `.env` file, whose references also depend on the files of other layers.
+    let assignments: [DotenvAssignment]?
 
-    init(_ content: DocumentNode) throws(DocumentError) {
+    init(_ content: DocumentNode, assignments: [DotenvAssignment]? = nil) throws(DocumentError) {
         try content.checkNameBytes()
         var conditions: [ProfileCondition] = []
         var lists: [String: [String]] = [:]
@@ -36,6 +38,7 @@ package struct DocumentSection: Equatable, Sendable {
             }
         }
         self.content = content
+        self.assignments = assignments
         profileLists = lists
         // Only the application can detect its cloud platform, so such a section never applies.
         condition = needsPlatform ? .any([]) : conditions.isEmpty ? nil : .any(conditions)

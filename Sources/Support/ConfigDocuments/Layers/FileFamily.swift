@@ -4,6 +4,21 @@ struct FileFamily {
         let name: String
         /// The profiles that must all be active. Empty for a base file.
         let profiles: [String]
+        /// The position in the user's list of the file or of its base file.
+        var layer: Int = 0
+    }
+
+    /// The parts of a file's name. For the convention `other`, they apply only if the file turns out
+    /// to belong to a profile.
+    private struct Name {
+        let convention: Convention
+        /// What the names of a family have in common.
+        let base: String
+        let profiles: [String]
+        var separator: Character?
+        var isLocale: Bool = false
+
+        var pattern: String { "\(base)/\(separator ?? "/")" }
     }
 
     enum Convention {
@@ -15,12 +30,10 @@ struct FileFamily {
         case dotenv
         /// Any other base file, with files that are named after an environment.
         case other
-        /// The files that the user has listed, in that order.
-        case listed
     }
 
-    /// Outside of the named conventions, `db-pool.yaml` is not a profile of `db.yaml`, but a file
-    /// with one of these names is.
+    /// Outside of the named conventions, `db-pool.yaml` alone is not a profile of `db.yaml`, but a
+    /// file with one of these names is.
     private static let environments: Set<String> = [
         "dev", "development", "local", "test", "testing", "qa", "uat", "stage", "staging", "prod",
         "production", "example", "sample",
@@ -29,43 +42,74 @@ struct FileFamily {
     let convention: Convention
     private(set) var files: [File]
 
-    /// Groups the files of a directory. With listed files among them, all others are omitted.
+    /// Groups the files of a directory. With listed files among them, those and their profile files
+    /// form the only family.
     static func families(of names: [String], _ selection: LayerSelection) -> [FileFamily] {
+        let families: [FileFamily] = families(of: names, selected: selection.profiles)
         let listed: [String] = selection.files.filter(Set(names).contains)
-        guard listed.isEmpty else {
-            return [
-                FileFamily(convention: .listed, files: listed.map { File(name: $0, profiles: []) })
-            ]
-        }
-        var families: [FileFamily] = []
-        var positions: [String: Int] = [:]
-        for name in names {
-            let (convention, base, profiles) = classify(name, selected: selection.profiles)
-            if positions[base] == nil {
-                positions[base] = families.count
-                families.append(FileFamily(convention: convention, files: []))
+        var files: [File] = []
+        var convention: Convention?
+        for (layer, name) in listed.enumerated() {
+            guard let family = families.first(where: { $0.files.contains { $0.name == name } })
+            else { continue }
+            convention = convention ?? family.convention
+            files.append(File(name: name, profiles: [], layer: layer))
+            guard family.files.contains(where: { $0.name == name && $0.profiles.isEmpty }) else {
+                continue
             }
-            families[positions[base, default: 0]].files.append(File(name: name, profiles: profiles))
+            for file in family.files where !file.profiles.isEmpty && !listed.contains(file.name) {
+                files.append(File(name: file.name, profiles: file.profiles, layer: layer))
+            }
         }
-        return families.map { family in
-            // A lone `load-test.yaml` is an ordinary file.
-            guard family.convention == .other, family.files.count == 1,
-                !family.files[0].profiles.allSatisfy(selection.profiles.contains)
-            else { return family }
-            return FileFamily(
-                convention: .other, files: [File(name: family.files[0].name, profiles: [])])
-        }
+        return convention.map { [FileFamily(convention: $0, files: files)] } ?? families
     }
 
-    static func convention(of name: String) -> Convention { classify(name, selected: []).0 }
+    private static func families(of names: [String], selected: [String]) -> [FileFamily] {
+        let parsed: [(name: String, parts: Name)] = names.map { ($0, parse($0)) }
+        let counts = Dictionary(parsed.map { ($0.parts.base, 1) }, uniquingKeysWith: +)
+        let present = Set(names)
+        // One file that is named after an environment shows that a naming pattern means profiles.
+        // A lone `load-test.yaml` does not.
+        var patterns: Set<String> = []
+        for (_, parts) in parsed where parts.convention == .other {
+            let isEnvironment: Bool =
+                environments.contains(parts.profiles[0].lowercased())
+                && (counts[parts.base, default: 0] > 1 || present.contains(parts.base))
+            let isTranslation: Bool = parts.isLocale && present.contains(parts.base)
+            if isEnvironment || isTranslation || selected.contains(parts.profiles[0]) {
+                patterns.insert(parts.pattern)
+            }
+        }
+        let bases = Set(parsed.filter { patterns.contains($0.parts.pattern) }.map(\.parts.base))
+        var families: [FileFamily] = []
+        var positions: [String: Int] = [:]
+        for (name, parts) in parsed {
+            let isOrdinary: Bool =
+                parts.convention == .other
+                && (!patterns.contains(parts.pattern) || bases.contains(name)
+                    // Without a default file, only known names are profiles.
+                    || parts.separator == nil && !present.contains(parts.base)
+                        && !environments.contains(parts.profiles[0].lowercased())
+                        && !selected.contains(parts.profiles[0]))
+            let base: String = isOrdinary ? name : parts.base
+            if positions[base] == nil {
+                positions[base] = families.count
+                families.append(FileFamily(convention: parts.convention, files: []))
+            }
+            families[positions[base, default: 0]].files.append(
+                File(name: name, profiles: isOrdinary ? [] : parts.profiles))
+        }
+        return families
+    }
+
+    static func convention(of name: String) -> Convention { parse(name).convention }
 
     /// The files whose profiles are active, from the lowest precedence to the highest.
     func files(for active: [String]) -> [File] {
-        guard convention != .listed else { return files }
         let ranks = Dictionary(zip(active, active.indices)) { first, _ in first }
         func precedence(_ file: File) -> [Int] {
             [
-                file.name.hasPrefix("bootstrap") ? 0 : 1,
+                file.layer, file.name.hasPrefix("bootstrap") ? 0 : 1,
                 file.profiles.compactMap { ranks[$0] }.max() ?? -1, file.profiles.count,
                 file.name.hasSuffix(".properties") ? 2 : file.name.hasSuffix(".yml") ? 1 : 0,
             ]
@@ -80,17 +124,15 @@ struct FileFamily {
         if dotenvFiles > 0, dotenvFiles < files.count { return SettingName.variable }
         switch convention {
         case .spring: return SettingName.relaxed
-        case .dotnet: return { $0.lowercased() }
-        case .dotenv, .other, .listed: return { $0 }
+        case .dotnet: return { $0.lowercased().replacing(":", with: ".") }
+        case .dotenv, .other: return { $0 }
         }
     }
 
-    /// A file's convention, the name that its family shares, and its profiles.
-    private static func classify(_ name: String, selected: [String])
-        -> (Convention, base: String, profiles: [String])
-    {
+    private static func parse(_ name: String) -> Name {
         if DocumentFormat(fileName: name.utf8) == .env, name == ".env" || name.hasPrefix(".env.") {
-            return (.dotenv, ".env", name.split(separator: ".").dropFirst().map(String.init))
+            let profiles: [String] = name.split(separator: ".").dropFirst().map(String.init)
+            return Name(convention: .dotenv, base: ".env", profiles: profiles)
         }
         let dot: String.Index = name.lastIndex(of: ".") ?? name.endIndex
         let (stem, suffix) = (name[..<dot], name[dot...])
@@ -100,16 +142,20 @@ struct FileFamily {
             return [String(stem.trimmingPrefix(base + separator))]
         }
         if let found = profiles(after: "application", "-") ?? profiles(after: "bootstrap", "-") {
-            return (.spring, "application", found)
+            return Name(convention: .spring, base: "application", profiles: found)
         }
         if let found = profiles(after: "appsettings", ".") {
-            return (.dotnet, "appsettings" + suffix, found)
+            return Name(convention: .dotnet, base: "appsettings" + suffix, profiles: found)
         }
-        let separator: String.Index? = stem.lastIndex(where: ".-_".contains)
-        let last = String(separator.map { stem[$0...].dropFirst() } ?? stem)
-        guard environments.contains(last.lowercased()) || selected.contains(last) else {
-            return (.other, name, [])
-        }
-        return (.other, String(separator.map { stem[..<$0] } ?? "default") + suffix, [last])
+        // Java's resource bundles: `messages_de.properties`, `messages_pt_BR.properties`.
+        let words: [Substring] = stem.split(separator: "_", maxSplits: 1)
+        let isLocale: Bool =
+            suffix == ".properties" && words.count == 2 && words[1].prefix { $0 != "_" }.count == 2
+        let separator: String.Index? =
+            isLocale ? words[0].endIndex : stem.lastIndex(where: ".-_".contains)
+        return Name(
+            convention: .other, base: String(separator.map { stem[..<$0] } ?? "default") + suffix,
+            profiles: [String(separator.map { stem[$0...].dropFirst() } ?? stem)],
+            separator: separator.map { stem[$0] }, isLocale: isLocale)
     }
 }

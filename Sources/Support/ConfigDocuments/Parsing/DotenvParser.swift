@@ -1,45 +1,27 @@
 /// Parses `.env` files in the syntax that Docker Compose and python-dotenv share.
-///
-/// References to variables resolve against earlier lines only: the process environment of the
-/// reader has nothing to do with the document.
 struct DotenvParser {
-    /// How `${NAME}` is handled if no earlier line sets NAME.
-    enum UndefinedVariables {
-        case reject
-        /// For syntax checks: the application's environment may define it.
-        case allow
-    }
-
-    /// The limit on the total size of all substitutions in a file.
-    static let maxSubstitutedBytes: Int = 4 << 20
-
     private static let escapes: [Unicode.Scalar: UInt8] = [
         "a": 0x07, "b": 0x08, "t": 0x09, "n": 0x0a, "v": 0x0b, "f": 0x0c, "r": 0x0d, "\"": 0x22,
         "$": 0x24, "\\": 0x5c,
     ]
 
     private var cursor: TextCursor
-    private let undefinedVariables: UndefinedVariables
-    private var variables: [ArraySlice<UInt8>: [UInt8]] = [:]
-    private var substitutedBytes: Int = 0
+    /// The value that is being read: its finished parts, and the text after them.
+    private var parts: [DotenvAssignment.Part] = []
+    private var value: [UInt8] = []
 
-    private init(_ text: [UInt8], _ undefinedVariables: UndefinedVariables) {
-        cursor = TextCursor(text)
-        self.undefinedVariables = undefinedVariables
-    }
+    private init(_ text: [UInt8]) { cursor = TextCursor(text) }
 
     /// Parses the output of `DocumentText.decode` into assignments, in order.
-    static func parse(_ text: [UInt8], undefinedVariables: UndefinedVariables)
-        throws(DocumentError) -> [DocumentNode.Member]
-    {
-        var parser = DotenvParser(text, undefinedVariables)
-        var members: [DocumentNode.Member] = []
+    static func parse(_ text: [UInt8]) throws(DocumentError) -> [DotenvAssignment] {
+        var parser = DotenvParser(text)
+        var assignments: [DotenvAssignment] = []
         while parser.cursor.next != nil {
             parser.cursor.skipBlanks()
-            if !parser.isAtEndOfStatement { members.append(try parser.assignment()) }
+            if !parser.isAtEndOfStatement { assignments.append(try parser.assignment()) }
             parser.cursor.skipLine()
         }
-        return members
+        return assignments
     }
 
     private var isAtEndOfStatement: Bool {
@@ -50,7 +32,7 @@ struct DotenvParser {
         DocumentError(line: cursor.line, reason)
     }
 
-    private mutating func assignment() throws(DocumentError) -> DocumentNode.Member {
+    private mutating func assignment() throws(DocumentError) -> DotenvAssignment {
         let line = cursor.line
         var name = takeName()
         if name.elementsEqual("export".utf8), cursor.next != UInt8(ascii: "=") { name = takeName() }
@@ -58,16 +40,13 @@ struct DotenvParser {
             throw failure("expected NAME=value; begin a comment with #, and quote multiline values")
         }
         let followsBlank = cursor.skipBlanks()
-        let value: [UInt8]
+        (parts, value) = ([], [])
         if let quote = cursor.next, quote == UInt8(ascii: "'") || quote == UInt8(ascii: "\"") {
-            value = try quoted(by: quote)
-        } else {
-            value = followsBlank && isAtEndOfStatement ? [] : try unquoted()
+            try readQuoted(by: quote)
+        } else if !(followsBlank && isAtEndOfStatement) {
+            try readUnquoted()
         }
-        variables[name] = value
-        return DocumentNode.Member(
-            name: String(decoding: name, as: UTF8.self),
-            text: String(decoding: value, as: UTF8.self), line: line)
+        return DotenvAssignment(name: Array(name), parts: parts + [.text(value)], line: line)
     }
 
     private mutating func takeName() -> ArraySlice<UInt8> {
@@ -83,29 +62,27 @@ struct DotenvParser {
     // MARK: - Values
 
     /// Reads an unquoted value, which ends at the end of the line or at a `#` after a blank.
-    private mutating func unquoted() throws(DocumentError) -> [UInt8] {
-        var value: [UInt8] = []
+    private mutating func readUnquoted() throws(DocumentError) {
         while true {
             let blanks = cursor.take(while: \.isBlank)
-            if cursor.isAtEndOfLine || !blanks.isEmpty && isAtEndOfStatement { return value }
+            if cursor.isAtEndOfLine || !blanks.isEmpty && isAtEndOfStatement { return }
             value += blanks
             if cursor.take("$") {
-                value += try reference()
+                try readReference()
             } else if let byte = cursor.take() {
                 value.append(byte)
             }
         }
     }
 
-    private mutating func quoted(by quote: UInt8) throws(DocumentError) -> [UInt8] {
+    private mutating func readQuoted(by quote: UInt8) throws(DocumentError) {
         let firstLine = cursor.line
         let isLiteral = quote == UInt8(ascii: "'")
         cursor.take()
-        var value: [UInt8] = []
         while let byte = cursor.take() {
             if byte == quote {
                 cursor.skipBlanks()
-                guard !isAtEndOfStatement else { return value }
+                guard !isAtEndOfStatement else { return }
                 throw DocumentError(
                     line: firstLine,
                     cursor.line == firstLine
@@ -115,7 +92,7 @@ struct DotenvParser {
                 let meaning = isLiteral ? nil : Self.escapes[Unicode.Scalar(escaped)]
                 value += escaped == quote ? [quote] : meaning.map { [$0] } ?? [byte, escaped]
             } else if byte == UInt8(ascii: "$"), !isLiteral {
-                value += try reference()
+                try readReference()
             } else {
                 value.append(byte)
             }
@@ -125,39 +102,24 @@ struct DotenvParser {
 
     // MARK: - References
 
-    /// Reads what follows a `$`, and returns its replacement.
-    private mutating func reference() throws(DocumentError) -> [UInt8] {
-        let value: [UInt8]
-        if cursor.take("{") {
-            value = try bracedReference()
-        } else {
-            // Unless it names a variable of this file, the `$` is likely part of a password.
-            let name = cursor.take(while: Self.isWord)
-            guard let defined = variables[name] else { return [UInt8(ascii: "$")] + name }
-            value = defined
+    /// Reads what follows a `$`.
+    private mutating func readReference() throws(DocumentError) {
+        let isBraced: Bool = cursor.take("{")
+        let name = Array(cursor.take(while: Self.isWord))
+        // Unless it names a variable, a `$` without braces is likely part of a password.
+        var fallback: [UInt8]? = isBraced ? nil : [UInt8(ascii: "$")] + name
+        let replacesEmpty: Bool = isBraced && cursor.take(":")
+        if isBraced {
+            if cursor.take("-") { fallback = Array(cursor.take { !"}{\"\n".utf8.contains($0) }) }
+            guard !name.isEmpty, fallback != nil || !replacesEmpty, cursor.take("}") else {
+                throw failure(
+                    "expected ${NAME} or ${NAME:-default}; put a literal value in single quotes")
+            }
         }
-        substitutedBytes += value.count
-        guard substitutedBytes <= Self.maxSubstitutedBytes else {
-            throw failure("references expand to over \(Self.maxSubstitutedBytes) bytes; use fewer")
-        }
-        return value
-    }
-
-    private mutating func bracedReference() throws(DocumentError) -> [UInt8] {
-        let name = cursor.take(while: Self.isWord)
-        let replacesEmpty = cursor.take(":")
-        var fallback: [UInt8]?
-        if cursor.take("-") { fallback = Array(cursor.take { !"}{\"\n".utf8.contains($0) }) }
-        guard !name.isEmpty, fallback != nil || !replacesEmpty, cursor.take("}") else {
-            throw failure(
-                "expected ${NAME} or ${NAME:-default}; put a literal value in single quotes")
-        }
-        if let value = variables[name], !(value.isEmpty && replacesEmpty) { return value }
-        guard fallback != nil || undefinedVariables == .allow else {
-            throw failure(
-                "${…} refers to a variable that no earlier line sets; set it, write "
-                    + "${NAME:-default}, or put a literal value in single quotes")
-        }
-        return fallback ?? []
+        parts += [
+            .text(value),
+            .reference(.init(name: name, fallback: fallback, replacesEmpty: replacesEmpty)),
+        ]
+        value = []
     }
 }
