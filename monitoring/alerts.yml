@@ -193,6 +193,32 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} reports a corruption alarm: a member's data has diverged."
 
+      # The range outlasts a restart, which resets the metric. A new cluster has a day's grace.
+      - alert: MartletBackupMissing
+        expr: |
+          time() - max by (job) (
+            max_over_time(martlet_snapshot_sent_timestamp_seconds{job=~".*(martlet|etcd).*"}[26h])
+          ) > 25 * 60 * 60
+          and on (job)
+          max_over_time(martlet_snapshot_sent_timestamp_seconds{job=~".*(martlet|etcd).*"}[1d] offset 25h)
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: no backup has been taken for 25 hours."
+
+      # From kube-state-metrics. A job can also fail after its download, or never be scheduled.
+      - alert: MartletBackupJobFails
+        expr: |
+          time() - max by (namespace) (
+            kube_cronjob_status_last_successful_time{cronjob="martlet-backup"}
+            or on (namespace)
+            kube_cronjob_created{cronjob="martlet-backup"}
+          ) > 3 * 60 * 60
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}: the CronJob martlet-backup has not succeeded for 3 hours."
+
       - alert: MartletCertificateExpiresSoon
         expr: |
           martlet_certificate_expiration_timestamp_seconds{job=~".*(martlet|etcd).*"} - time()

@@ -275,6 +275,45 @@ tests:
           - exp_labels: {job: martlet, instance: b, severity: warning}
             exp_annotations: {summary: "martlet: clients have exhausted the memory budget of b."}
 
+  - name: backups
+    interval: 1h
+    input_series:
+      # The only backup is taken in hour 10, and the member restarts in hour 12.
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-once", instance="a"}
+        values: 0x9 36000x1 0x40
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-once", instance="b"}
+        values: 0x52
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-never", instance="a"}
+        values: 0x52
+      - series: martlet_snapshot_sent_timestamp_seconds{job="martlet-hourly", instance="a"}
+        values: 0+3600x52
+      - series: kube_cronjob_created{namespace="never", cronjob="martlet-backup"}
+        values: 0x5
+      - series: kube_cronjob_created{namespace="hourly", cronjob="martlet-backup"}
+        values: 0x5
+      - series: kube_cronjob_status_last_successful_time{namespace="hourly", cronjob="martlet-backup"}
+        values: 0+3600x5
+    alert_rule_test:
+      - {alertname: MartletBackupMissing, eval_time: 24h}
+      - alertname: MartletBackupMissing
+        eval_time: 34h
+        exp_alerts:
+          - exp_labels: {job: martlet-never, severity: warning}
+            exp_annotations: {summary: "martlet-never: no backup has been taken for 25 hours."}
+      - alertname: MartletBackupMissing
+        eval_time: 36h
+        exp_alerts:
+          - exp_labels: {job: martlet-never, severity: warning}
+            exp_annotations: {summary: "martlet-never: no backup has been taken for 25 hours."}
+          - exp_labels: {job: martlet-once, severity: warning}
+            exp_annotations: {summary: "martlet-once: no backup has been taken for 25 hours."}
+      - {alertname: MartletBackupJobFails, eval_time: 2h}
+      - alertname: MartletBackupJobFails
+        eval_time: 4h
+        exp_alerts:
+          - exp_labels: {namespace: never, severity: warning}
+            exp_annotations: {summary: "never: the CronJob martlet-backup has not succeeded for 3 hours."}
+
   - name: a cluster in order
     interval: 1m
     input_series:

@@ -26,7 +26,7 @@ final class EtcdService: GRPCService {
     private var requireLeader: RequireLeaderPolicy!
     private var idleConnections: IdleConnections!
     private var sessions: [ObjectIdentifier: ClientSession] = [:]
-    private let downloads: SnapshotDownloads
+    let downloads: SnapshotDownloads
     let budget: MemoryBudget
     private let usageTable: UsageTable
     private let requestObserver: RequestObserver

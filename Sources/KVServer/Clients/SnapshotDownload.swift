@@ -7,6 +7,7 @@ import KVCore
 import Logging
 import NIOCore
 import Replica
+import ServiceProcess
 
 /// Runs downloads one at a time, because each writes the whole state to disk.
 final class SnapshotDownloads {
@@ -15,6 +16,8 @@ final class SnapshotDownloads {
     /// free its index, so the index of a large store must not fill the budget by itself.
     fileprivate let maxReservedBytes: Int
     fileprivate let logger: Logger
+    /// When the last complete snapshot was sent, in seconds since 1970; 0 before the first.
+    fileprivate(set) var lastCompletionSeconds: UInt64 = 0
     private var isRunning: Bool = false
     private var waiting: [SnapshotDownload] = []
 
@@ -165,7 +168,9 @@ final class SnapshotDownload {
 
     private func sendHash() {
         remove()
-        _ = send(Array(hash.finalize()), remaining: 0)
+        if send(Array(hash.finalize()), remaining: 0) {
+            queue.lastCompletionSeconds = WallClock.now / 1_000_000
+        }
         outbox.finish(stream, .ok, on: connection)
         connection.flush()
     }

@@ -34,6 +34,7 @@ struct MemberMetrics {
         addOverload(status, service.budget, to: &text)
         addPlacement(to: &text)
         Self.add(replica.requestCounts, to: &text)
+        text.add(.lastBackup, service.downloads.lastCompletionSeconds)
         text.add(.exportedSpans, tracer?.exportedSpans)
         text.add(.droppedSpans, tracer?.droppedSpans)
         text.add(.certificateExpiry, host.certificates().map { (["use": $0.use], $0.notAfter) })

@@ -162,6 +162,9 @@ extension Metric {
     static let diskStalled: Metric = Metric(
         .gauge, "martlet_disk_stalled",
         "Whether a write to the log has been outstanding for an election timeout.")
+    static let lastBackup: Metric = Metric(
+        .gauge, "martlet_snapshot_sent_timestamp_seconds",
+        "When this process last sent a client a whole snapshot, in seconds since 1970, or 0.")
     static let certificateExpiry = Metric(
         .gauge, "martlet_certificate_expiration_timestamp_seconds",
         "Earliest expiry of the certificates loaded for this use, in seconds since 1970.")

@@ -118,6 +118,21 @@ struct MonitoringTests {
         await client.connection.close()
     }
 
+    @Test("a member reports when it last sent a snapshot", .needs(.curl, .etcdctl))
+    func lastBackup() async throws {
+        let cluster = try ProcessCluster(size: 1)
+        try cluster.startAll()
+        try await cluster.waitUntilServing()
+        let (port, series) = (cluster.clientPorts[0], "martlet_snapshot_sent_timestamp_seconds")
+        #expect(value(series, in: try metrics(of: port)) == 0)
+        let start = Date().timeIntervalSince1970.rounded(.down)
+        let file = cluster.directory.appendingPathComponent("backup.snap").path
+        let save = ["etcdctl", "--endpoints", "127.0.0.1:\(port)", "snapshot", "save", file]
+        try #require(try run("env", ["ETCDCTL_API=3"] + save).code == 0)
+        let sent = try #require(value(series, in: try metrics(of: port)))
+        #expect((start...Date().timeIntervalSince1970).contains(sent))
+    }
+
     @Test("a watch stream counts as open until its client disconnects", .needs(.curl, .etcdctl))
     func openStreams() async throws {
         let cluster = try ProcessCluster(size: 1)
