@@ -2,11 +2,12 @@
 # Upgrades a real cluster from each released commit to this checkout under load: two members, both
 # back, all three with the cluster version held, all back, and all three for good. If that raises the
 # cluster version, the release must be rejected from then on. Every acknowledged write must be there
-# in the end, and all members must hold the same data.
+# in the end, and all members must hold the same data. While the version is held, an agent goes up,
+# back and up on one state directory.
 # Each build takes about 10 minutes the first time.
 #   Scripts/upgrade-test.sh [--bin DIR] [--base-port PORT] [COMMIT[=DIR]...]
-# COMMIT selects a release (default: all), and DIR is a directory with its prebuilt kvserver.
-# --bin is a directory with this checkout's prebuilt kvserver and kvctl.
+# COMMIT selects a release (default: all), and DIR is a directory with its prebuilt programs.
+# --bin is a directory with this checkout's prebuilt kvserver, kvctl and kvagent.
 set -euo pipefail
 
 # The newest cluster version that each release supports.
@@ -26,7 +27,7 @@ while (($#)); do
             exit 64
         fi
         releases+=("${1%%=*}")
-        if [[ $1 == *=* ]]; then prebuilt[${1%%=*}]=$(realpath -e "${1#*=}/kvserver"); fi
+        if [[ $1 == *=* ]]; then prebuilt[${1%%=*}]=$(realpath -e "${1#*=}"); fi
         ;;
     esac
     shift
@@ -35,18 +36,22 @@ done
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 folder=$PWD/.build-upgrade
 
-# Puts a released server beside today's kvctl, which is the client of both.
+# Puts a release's server and agent beside today's kvctl, which is the client of both.
 prepare() {
-    local server=${prebuilt[$1]-$folder/kvserver-$1}
+    local built=${prebuilt[$1]-$folder/$1} programs=(kvserver kvagent) program
+    [ "$1" != 00d0c9c ] || programs=(kvserver)
+    rm -rf "$folder/released"
     mkdir -p "$folder/released"
-    if [ ! -e "$server" ]; then
+    if [ -z "${prebuilt[$1]-}" ] && [ ! -e "$built/${programs[-1]}" ]; then
         git worktree remove --force "$folder/source" 2>/dev/null || true
         git worktree add --force --detach "$folder/source" "$1"
-        swift build -c release --product kvserver --package-path "$folder/source"
-        cp "$folder/source/.build/release/kvserver" "$server"
+        for program in "${programs[@]}"; do
+            swift build -c release --product "$program" --package-path "$folder/source"
+            install -D "$folder/source/.build/release/$program" "$built/$program"
+        done
         git worktree remove --force "$folder/source"
     fi
-    cp -f "$server" "$folder/released/kvserver"
+    for program in "${programs[@]}"; do cp "$built/$program" "$folder/released"; done
     ln -sf "$new/kvctl" "$folder/released/kvctl"
 }
 
@@ -93,9 +98,14 @@ hold_and_roll_back() {
         kvctl move-leader "$(kvctl member list | sed -n "s/, started, n$node, .*//p")" >/dev/null
         for _ in $(seq 25); do kvctl lease grant 600 >/dev/null; done
     done
+    kvctl lease list | grep -x '[0-9a-f]*' | sort >"$folder/cluster/leases"
+    [ "$(wc -l <"$folder/cluster/leases")" = 75 ]
     kvctl endpoint status -w json | grep -o '"clusterVersion":[0-9]*' | sort -u | grep -x ".*:$version"
+    if [ -e "$folder/released/kvagent" ]; then
+        python3 -B Tests/SystemTests/Python/agent_upgrade.py "$folder/released/kvagent" "$new" "$MARTLET_ENDPOINTS"
+    fi
     roll "$1" "$folder/released" 3 2 1
-    [ "$(kvctl lease list | grep -c '^[0-9a-f]*$')" = 75 ]
+    [ "$(comm -23 "$folder/cluster/leases" <(kvctl lease list | sort))" = "" ]
 }
 
 expect_rejection() {
@@ -154,6 +164,7 @@ newest_version() (
 
 if [ -z "$new" ]; then
     Scripts/swiftpm.sh build release --target ClusterPrograms
+    Scripts/swiftpm.sh build release --product kvagent
     new=$PWD/.build/release
 fi
 mkdir -p "$folder"
