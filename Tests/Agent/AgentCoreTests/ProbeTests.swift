@@ -90,7 +90,7 @@ import Testing
             ("http://127.0.0.1:80800/", "the port must"), ("//127.0.0.1:-1/", "the port must"),
             ("http://127.0.0.1:99999999999999999999/", "the port must"),
             ("http://[]/", "the host is missing"), ("ftp://127.0.0.1/", "the scheme"),
-            ("/a/again", "more than 5 redirects"),
+            ("/a/again", "stopped after 10 redirects"),
         ])
     func redirects(location: String, expected: String) async throws {
         let (server, port) = try await listen { request in
@@ -107,6 +107,29 @@ import Testing
         request.followsRedirects = false
         #expect(await run(.http(request, .init())) == CheckResult(.critical, "302 Found"))
         try await server.close()
+    }
+
+    @Test("a check follows as many redirects as Consul's", arguments: [9, 10])
+    func redirectLimit(count: Int) async throws {
+        let (server, port) = try await listen { request in
+            guard request.hasSuffix("\r\n\r\n") else { return nil }
+            let left: Int = request.firstMatch(of: /GET \/(\d+)/).flatMap { Int($0.1) } ?? 0
+            return
+                "HTTP/1.1 \(left == 0 ? "200 OK" : "302 Found")\r\nLocation: /\(left - 1)\r\n\r\n"
+        }
+        let result = await run(.http(.init(url: "http://127.0.0.1:\(port)/\(count)"), .init()))
+        #expect(result.status == (count < 10 ? .passing : .critical))
+        try await server.close()
+    }
+
+    @Test("a check sends Consul's headers unless it sets its own")
+    func defaultHeaders() throws {
+        var check = CheckDefinition.Request(url: "http://127.0.0.1/")
+        #expect(try ProbeRequest(check).head.headers["accept"] == ["text/plain, text/*, */*"])
+        check.header = [.init(name: "accept", value: "application/json")]
+        let headers = try ProbeRequest(check).head.headers
+        #expect(headers["accept"] == ["application/json"])
+        #expect(headers["user-agent"] == ["Consul Health Check"])
     }
 
     @Test("a redirect to another origin drops the credentials, and 307 keeps the body")

@@ -7,7 +7,8 @@ import NIOHTTP1
 /// It connects like the other probes, and so verifies certificates in the same way. It follows
 /// redirects itself, because their targets need the same validation as the check's own URL.
 enum HTTPProbe {
-    private static let maxRedirects = 5
+    /// Consul's limit, at which it fails the check.
+    private static let maxRedirects = 10
 
     static func run(
         _ check: CheckDefinition.Request, _ security: CheckDefinition.TLSSettings,
@@ -22,7 +23,7 @@ enum HTTPProbe {
         }
         let deadline = NIODeadline.now() + TimeAmount(timeout)
         do {
-            for _ in 0...maxRedirects {
+            for _ in 0..<maxRedirects {
                 let response = try await send(request, security, until: deadline, on: eventLoops)
                 let status = response.head.status
                 guard check.followsRedirects, [301, 302, 303, 307, 308].contains(status.code),
@@ -30,7 +31,7 @@ enum HTTPProbe {
                 else { return result(of: response, to: request) }
                 try request.redirect(to: location, status: status.code)
             }
-            return CheckResult(.critical, "more than \(maxRedirects) redirects")
+            return CheckResult(.critical, "stopped after \(maxRedirects) redirects")
         } catch let error as CheckURL.Invalid {
             return CheckResult(.critical, "a redirect has an invalid Location: \(error)")
         } catch {

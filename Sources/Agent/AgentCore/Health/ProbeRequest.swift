@@ -12,6 +12,11 @@ struct ProbeRequest {
     private static let originHeaders = [
         "authorization", "cookie", "host", "origin", "proxy-authorization",
     ]
+    /// What Consul sends unless the check sets these headers. Firewalls reject requests without
+    /// them, and log filters match the user agent.
+    private static let defaultHeaders: [(name: String, value: String)] = [
+        ("User-Agent", "Consul Health Check"), ("Accept", "text/plain, text/*, */*"),
+    ]
     /// Shorter query values are options such as `full=true`.
     private static let shortestQuerySecretBytes: Int = 8
 
@@ -77,6 +82,8 @@ struct ProbeRequest {
     var head: HTTPRequestHead {
         var headers = headers
         if !headers.contains(name: "host") { headers.add(name: "host", value: url.authority) }
+        headers.add(
+            contentsOf: Self.defaultHeaders.filter { !self.headers.contains(name: $0.name) })
         // A reused connection would not show whether the service accepts new ones.
         headers.replaceOrAdd(name: "connection", value: "close")
         headers.remove(name: "transfer-encoding")
