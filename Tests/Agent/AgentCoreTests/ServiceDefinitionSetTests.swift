@@ -192,6 +192,12 @@ import Testing
         }
     }
 
+    @Test("a namespace that is ignored causes a warning", arguments: ["default", "team"])
+    func namespace(name: String) {
+        let content = ServiceFile(Array("{name: a, namespace: \(name)}".utf8), node: "n1").content
+        #expect(content.items.count == 1 && content.warnings.count == (name == "team" ? 1 : 0))
+    }
+
     @Test("an update of a node's TTL check applies to every service")
     func nodeReport() async {
         let content = read(["a.yaml": "services: [{name: a}, {name: b}]\ncheck: {id: n, ttl: 5m}"])

@@ -193,7 +193,7 @@ struct AgentTests {
         for (path, state) in [
             ("pass/service:told?note=all%20is+well", "passing"), ("warn/service:told", "warning"),
         ] {
-            #expect(try run("curl", ["-s", "-X", "PUT", "\(report)/\(path)"]).output == "{}\n")
+            #expect(try run("curl", ["-s", "-X", "PUT", "\(report)/\(path)"]).output.isEmpty)
             #expect(try harness.get("/status?text").contains("a/told: \(state)"))
         }
         #expect(

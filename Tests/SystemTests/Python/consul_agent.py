@@ -27,6 +27,11 @@ def sharing(martlet):
     martlet.kvctl("put", "/services/web/x", "10.0.0.9:83")
     assert wait_for(lambda: len(instances(a)) == 3)
     assert instances(a) == instances(b) == [("10.0.0.9", "x", 83), ("a", "web", 81), ("b", "web", 82)]
+    assert [e["Node"]["Node"] for e in b.get("health/service/web?near=_agent").json] == ["b", "10.0.0.9", "a"]
+    assert a.get("agent/self").json["Config"]["Version"] == "1.8.0"
+    for query, status in ("ns=default&partition=default", 200), ("partition=a", 400), ("peer=a", 400):
+        assert a.get("health/service/web?" + query).status == status, query
+    assert a.get("agent/members?wan=1").status == 501
     assert "127.0.0.1:81" in martlet.kvctl("get", "/services/web/web").stdout
 
     # An index is valid on another agent, and across a compaction.

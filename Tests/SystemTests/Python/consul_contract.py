@@ -47,16 +47,29 @@ def registration(api):
     assert set(api.get("agent/services").json) == {"web", "pg/p1 #@:"}
     assert api.get("agent/service/web").json["Service"] == "web"
 
+    # Clients that serialize every field send Go's zero values, and durations in nanoseconds.
+    for defaults, types in [
+        ({"Check": {"TLSSkipVerify": False, "Interval": "0s", "Timeout": 0}}, []),
+        ({"Connect": {"Native": False}, "Kind": "typical"}, []),
+        ({"Proxy": {"LocalServicePort": 0, "MeshGateway": {}}}, []),
+        ({"Check": {"TTL": 600_000_000_000, "Interval": 0, "GRPCUseTLS": False}}, ["ttl"]),
+    ]:
+        api.register(Name="plain", **defaults)
+        assert [c["Type"] for c in api.get("agent/checks?filter=ServiceID==plain").json.values()] == types, defaults
+        api.put("agent/service/deregister/plain")
+
 
 def health(api):
     assert ids(api, "health/service/web?passing") == ["pg/p1 #@:"]
     for action, status in ("pass", "passing"), ("fail", "critical"), ("warn", "warning"):
-        api.put(f"agent/check/{action}/service:web?note=a+b")
+        assert api.call("PUT", f"agent/check/{action}/service:web?note=a+b")[::2] == (200, b"")
         assert [pick(c, "Status", "Output") for c in api.get("health/checks/web").json] == [(status, "a b")]
         assert "service:web" in [c["CheckID"] for c in api.get(f"health/state/{status}").json]
     assert len(ids(api, "health/service/web?passing=1")) == 1
     assert len(ids(api, "health/service/web?passing=false")) == 2
-    api.put("agent/check/update/service:web", {"Status": "passing", "Output": "fine"})
+    assert api.put("agent/check/update/service:web", {"Status": "passing", "Output": "fine"}) == b""
+    unknown = api.call("PUT", "agent/check/pass/none")
+    assert unknown.status == 500 and unknown.body.startswith(b'CheckID "none" does not have associated TTL')
     assert pick(api.get("agent/checks").json["service:web"], "Status", "Output") == ("passing", "fine")
 
     # Registering again keeps the states, and the checks that it does not name.
@@ -189,11 +202,14 @@ def errors(api):
         (500, "PUT", "agent/check/register", {"Name": "c", "TTL": "5s", "ServiceID": "none"}),
         (404, "PUT", "agent/service/maintenance/none?enable=true", None),
         (400, "PUT", "agent/service/maintenance/web", None), (400, "PUT", "agent/maintenance?enable=x", None),
+        (400, "GET", "catalog/services?ns=a", None), (400, "PUT", "kv/a?ns=a", "1"),
+        (400, "PUT", "agent/check/pass/service:web?ns=a", None), (400, "PUT", register, {"Name": "x", "Namespace": "a"}),
         (400, "GET", "kv/", None), (400, "PUT", "kv/", "1"), (400, "DELETE", "kv/", None),
         (500, "PUT", "kv/a?cas=x", "1"), (400, "DELETE", "kv/a?cas=1&recurse", None),
     ]:
         response = api.call(method, path, body)
         assert response.status == status and response.body, (method, path, body, response)
+    assert api.get("kv/a", X_Consul_Namespace="a").status == 400
     api.put("agent/service/deregister/none")
     api.put("agent/service/deregister/" + urllib.parse.quote("pg/p1 #@:"))
     assert set(api.get("agent/services").json) == {"web", "db"}

@@ -73,6 +73,7 @@ final class ConsulAPI: Sendable {
             }
             let request = ConsulRequest(head, body: body)
             try access.check(request)
+            try ConsulScope.check(request)
             // Registrations must get through however many queries wait.
             guard count <= Self.maxRequests || request["index"] == nil else {
                 throw ConsulError(

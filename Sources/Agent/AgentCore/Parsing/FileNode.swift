@@ -55,6 +55,16 @@ package struct FileNode: Hashable, Sendable {
         }
     }
 
+    /// Whether it holds nothing but Go's zero values, which clients send for unset fields.
+    var isZero: Bool {
+        switch value {
+        case .empty: true
+        case .text(let text): ["", "0", "0s", "false"].contains(text)
+        case .list(let elements): elements.allSatisfy(\.isZero)
+        case .object(let members): members.allSatisfy(\.node.isZero)
+        }
+    }
+
     /// Parses a file: as TOML or HCL if it has that extension, otherwise as JSON or else YAML. As
     /// in HashiCorp's tools, an HCL file can hold JSON, and a file with an unknown extension can
     /// hold HCL.

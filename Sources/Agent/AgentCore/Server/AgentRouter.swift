@@ -20,6 +20,11 @@ struct AgentRouter: Sendable {
             guard request.head.method == .PUT else {
                 return .error(.methodNotAllowed, "a TTL check update must use PUT")
             }
+            do {
+                try ConsulScope.check(ConsulRequest(request.head, body: nil))
+            } catch {
+                return Response(text: error.message, error.status)
+            }
             return await report(String(path.dropFirst(Self.reportPath.count)), query, request.body)
         }
         if path.hasPrefix(ConsulRequest.root) {
@@ -190,7 +195,12 @@ struct AgentRouter: Sendable {
             }
         }
         switch await agent.report(result, check: id) {
-        case .accepted: return Response(.object([]))
+        case .accepted: return Response(text: "")
+        case .unknown where agent.consul != nil:
+            // Clients register again when they see this status or text.
+            return Response(
+                text: "CheckID \"\(id)\" does not have associated TTL; register the check",
+                .internalServerError)
         case .unknown:
             return .error(.notFound, "no TTL check has the ID \(id)")
         case .ambiguous(let ids):

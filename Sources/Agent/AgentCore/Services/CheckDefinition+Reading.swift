@@ -72,8 +72,8 @@ extension CheckDefinition {
         rows.successes = max(try object.integer("success_before_passing", range) ?? 1, 1)
         rows.failuresBeforeCritical = max(
             try object.integer("failures_before_critical", range) ?? 1, 1)
-        rows.failuresBeforeWarning = max(
-            try object.integer("failures_before_warning", range) ?? rows.failuresBeforeCritical, 1)
+        let beforeWarning = try object.integer("failures_before_warning", range) ?? 0
+        rows.failuresBeforeWarning = beforeWarning > 0 ? beforeWarning : rows.failuresBeforeCritical
         guard rows.failuresBeforeWarning <= rows.failuresBeforeCritical else {
             throw DefinitionError(
                 line: object.line,

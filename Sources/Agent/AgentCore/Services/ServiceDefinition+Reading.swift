@@ -51,7 +51,7 @@ extension ServiceDefinition {
         try readChecks(&object)
         for name in Self.ignored { _ = object.take(name) }
         for name in Self.meshSettings {
-            guard let node = object.take(name), !node.isBlank, node.value != .text("typical")
+            guard let node = object.take(name), !node.isZero, node.value != .text("typical")
             else { continue }
             throw DefinitionError(
                 line: node.line, cause: "\(name) is a service mesh setting, which is not supported",

@@ -96,6 +96,15 @@ package struct ServiceFile {
                         line: path.node.line, cause: "socket_path is ignored",
                         remedy: "clients find the service by address and port"))
             }
+            for member in node.mergedMembers ?? []
+            where ["namespace", "partition"].contains(FileObject.normalized(member.name))
+                && !member.node.isBlank && member.node.value != .text("default")
+            {
+                unresolvedContent.warnings.append(
+                    .warning(
+                        line: member.node.line, cause: "\(member.name) is ignored",
+                        remedy: "give services that must stay apart different names"))
+            }
             unresolvedContent.items.append(service)
             unresolvedContent.statedSettings[service.identity] = settings
         } catch {

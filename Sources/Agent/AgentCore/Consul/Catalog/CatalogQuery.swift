@@ -35,6 +35,8 @@ struct CatalogQuery: Hashable, Sendable {
     /// Each is `key:value`.
     private let nodeMetadata: [String]
     private let isPassingOnly: Bool
+    /// The node whose instances come first, or `_agent`. There are no coordinates to order the rest.
+    private let near: String?
     private let filter: Filter?
 
     /// Nil if the path is none of these routes.
@@ -52,6 +54,7 @@ struct CatalogQuery: Hashable, Sendable {
         tags = request.values("tag").filter { !$0.isEmpty }.map { $0.lowercased() }
         nodeMetadata = request.values("node-meta")
         isPassingOnly = try request.flag("passing")
+        near = request["near"]
         filter = try Filter(request, example: route.example)
     }
 
@@ -103,11 +106,13 @@ struct CatalogQuery: Hashable, Sendable {
     }
 
     private func tagged(_ view: CatalogView) -> [CatalogEntry] {
-        view.entries(of: name).filter { entry in
+        let entries = view.entries(of: name).filter { entry in
             selects(entry.node)
                 && tags.allSatisfy { tag in entry.instance.tags.contains { $0.lowercased() == tag }
                 }
         }
+        guard let near = near == "_agent" ? view.ownNode.name : near else { return entries }
+        return entries.filter { $0.node.name == near } + entries.filter { $0.node.name != near }
     }
 
     /// Encodes one element at a time, so that a large response is never in memory as a tree.

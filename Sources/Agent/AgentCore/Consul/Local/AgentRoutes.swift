@@ -3,8 +3,8 @@ import KVDiscovery
 
 /// The routes below `/v1/agent/`, which read and change this node's services.
 struct AgentRoutes: Sendable {
-    /// The Consul release that the responses were compared with. Clients choose features by it.
-    private static let version: String = "1.7.3"
+    /// Clients choose features by the version. Nomad requires at least this one.
+    private static let version: String = "1.8.0"
     private static let maxReasonBytes: Int = 1_024
 
     let machine: ServiceDefinition.Machine
@@ -27,7 +27,12 @@ struct AgentRoutes: Sendable {
             guard view.known.source != .nothing else {
                 throw ConsulError(.internalServerError, view.known.incompleteReason)
             }
-            return HTTPReply(.array(view.nodes(with: view.entries()).map(Self.member)))
+            guard try !request.flag("wan"), ["_all", nil].contains(request["segment"]) else {
+                throw .unsupported("WAN members and network segments; remove wan and segment")
+            }
+            let filter = try Filter(request, example: Self.member(view.ownNode))
+            let members = view.nodes(with: view.entries()).map(Self.member)
+            return HTTPReply(.array(members.filter { filter?.accepts($0) ?? true }))
         }
         let entries = await localEntries()
         let example = CatalogEntry.example
@@ -119,6 +124,7 @@ struct AgentRoutes: Sendable {
     }
 
     private func registration(_ request: ConsulRequest) throws(ConsulError) -> Edit {
+        try RegistrationBody.rejectUnsupported(in: request.body)
         let (service, checks) = try RegistrationBody.service(request.body, node: machine.node)
         let replacesChecks = try request.flag("replace-existing-checks")
         return { (registrations, _) throws(ConsulError) in

@@ -7,6 +7,9 @@ struct RegistrationBody {
     /// A service and all its checks have to fit into one record in the store.
     static let maxBytes: Int = 64 << 10
     private static let maxDepth: Int = 16
+    private static let durations: [String] = [
+        "ttl", "interval", "timeout", "deregistercriticalserviceafter",
+    ]
 
     private var members: [FileNode.Member]
 
@@ -27,6 +30,16 @@ struct RegistrationBody {
             throw ConsulError(.badRequest, "Request decode failed: the body must be a JSON object")
         }
         members = Self.members(of: Self.pruned(root))
+    }
+
+    /// Rejects the settings of a new registration that would have no effect. Saved registrations of
+    /// released versions can have them, so `service` accepts them.
+    static func rejectUnsupported(in bytes: [UInt8]) throws(ConsulError) {
+        var body = try RegistrationBody(bytes)
+        for scope in ConsulScope.all { try scope.check(body.takeText(scope.field)) }
+        guard !body.has("socketpath") else {
+            throw .unsupported("SocketPath; register Address and Port")
+        }
     }
 
     private init(members: [FileNode.Member]) { self.members = members }
@@ -113,12 +126,14 @@ struct RegistrationBody {
         _ bytes: [UInt8], node: String
     ) throws(ConsulError) -> (Registrations.Service, [Registrations.Check]) {
         var body = try RegistrationBody(bytes)
-        guard !body.has("kind"), !body.has("proxy"), !body.has("connect") else {
+        let mesh = ["kind", "proxy", "connect"].compactMap { body.take($0) }
+        guard mesh.allSatisfy({ $0.isZero || $0.value == .text("typical") }) else {
             throw .unsupported("Connect, the service mesh; remove Kind, Proxy and Connect")
         }
         guard body.has("name") else { throw ConsulError(.badRequest, "Missing service name") }
         _ = body.take("token")
         let checkNodes = [body.take("check"), body.take("checks")].flatMap { $0?.elements ?? [] }
+            .filter { !$0.isZero }
         let definition = try body.decode("service") {
             try ServiceDefinition(&$0, defaultID: node)
         }
@@ -184,6 +199,12 @@ struct RegistrationBody {
         else { throw ConsulError(.badRequest, "Invalid check: the ID \(id) is reserved") }
         if has("scriptargs") { throw Self.scriptRefusal }
         (_, _) = (take("token"), take("serviceid"))
+        for scope in ConsulScope.all { try scope.check(takeText(scope.field)) }
+        // Go encodes a duration as a number of nanoseconds.
+        for name in Self.durations {
+            guard let text = try takeText(name) else { continue }
+            set(name, UInt64(text) == nil ? text : text + "ns")
+        }
         set("ID", id)
         let definition = try decode("check") {
             try CheckDefinition(&$0, of: ServiceDefinition(name: service, id: service), number: 1)
