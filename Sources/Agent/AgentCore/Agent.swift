@@ -55,7 +55,8 @@ package actor Agent {
             ttlSeconds: settings.ttlSeconds, log: log)
         clients = ClientBudget(descriptors, log: log)
         let monitor = HealthMonitor(
-            machine, CheckRunner(on: eventLoops), clients: clients, log: log
+            machine, CheckRunner(on: eventLoops), clients: clients,
+            stateFile: TTLStateFile(path: settings.stateDirectory + "/ttl-checks"), log: log
         ) {
             await registrar.publish($0, isComplete: $1)
         }

@@ -44,7 +44,7 @@ import Testing
     func restart() {
         var health = ServiceHealth(services[1], at: .now)
         let before: [ServiceInstance.Status] = [.passing, .critical]
-        health.restore(before.map { .init(name: "ttl", status: $0, reason: "") }, at: .now)
+        health.restore(before.map { .init(name: "ttl", status: $0, reason: "") })
         #expect(health.checks.map(\.status) == before)
     }
 }

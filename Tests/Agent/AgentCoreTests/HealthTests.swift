@@ -91,6 +91,19 @@ import Testing
             "a changed definition keeps the checks' state")
     }
 
+    @Test("the deregistration timer counts for its own check, and restarts with a registration")
+    func deregistrationTimer() {
+        var definition = ServiceDefinition(name: "web", id: "1", port: 80)
+        definition.checks = [check { $0.deregisterAfter = .seconds(60) }, check { $0.id = "d" }]
+        var health = ServiceHealth(definition, at: start)
+        _ = health.record(CheckResult(.passing, ""), ofCheck: 0, at: start)
+        #expect(health.deregistrationTime == nil)
+        _ = health.record(CheckResult(.critical, ""), ofCheck: 0, at: start + .seconds(100))
+        #expect(health.deregistrationTime == start + .seconds(160))
+        health.noteRegistration(ofCheck: 0, at: start + .seconds(150))
+        #expect(health.deregistrationTime == start + .seconds(210))
+    }
+
     @Test("the status from before a restart applies until the first result")
     func restart() {
         let earlier = ServiceInstance.Check(name: "http", status: .passing, reason: "200")

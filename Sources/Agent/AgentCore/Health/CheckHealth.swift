@@ -8,6 +8,8 @@ package struct CheckHealth: Hashable, Sendable {
     package private(set) var reason = ""
     /// When the status last changed.
     package private(set) var since: ContinuousClock.Instant
+    /// When the check was last registered. Its deregistration timer starts no earlier.
+    var registered: ContinuousClock.Instant
     /// The latest result, even if it did not change the status.
     package private(set) var last: CheckResult?
     private var successes = 0
@@ -17,6 +19,7 @@ package struct CheckHealth: Hashable, Sendable {
     package init(_ definition: CheckDefinition, at now: ContinuousClock.Instant) {
         status = definition.initialStatus
         since = now
+        registered = now
     }
 
     /// Adopts the status from before the agent's restart, which applies until the first result.

@@ -5,6 +5,9 @@ package struct CheckResult: Hashable, Sendable {
     /// Longer reasons are truncated.
     static let maxReasonBytes = 4_096
 
+    /// The result of a TTL check without a timely update.
+    static let expired = CheckResult(.critical, "the TTL expired without an update")
+
     /// `passing`, `warning` or `critical`.
     package var status: ServiceInstance.Status
     /// The check's output, for the operator.

@@ -44,7 +44,7 @@ package struct CheckRunner: Sendable {
         case .unusable(let reason): CheckResult(.critical, reason, bypassesThreshold: true)
         case .command(let words): await command(words, timeout: check.timeout)
         // A TTL check is run only when its TTL has expired.
-        case .report: CheckResult(.critical, "the TTL expired without an update")
+        case .report: .expired
         }
     }
 

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import KVDiscovery
 import Logging
 
@@ -28,6 +29,8 @@ package actor HealthMonitor {
     /// read, so the registrations from before a restart stay in place.
     private var coverage = LoadProgress.partial
     private var earlier: [ServiceInstance] = []
+    private var ttlStates: TTLStates
+    private var pendingSave: Task<Void, Never>?
 
     /// Receives the instances to register whenever one changes, and whether the list is complete.
     package typealias Publish =
@@ -36,8 +39,9 @@ package actor HealthMonitor {
     /// A monitor without services. It reserves the descriptors for its checks from `clients`.
     package init(
         _ machine: ServiceDefinition.Machine, _ runner: CheckRunner, clients: ClientBudget? = nil,
-        log: Logger, publish: @escaping Publish
+        stateFile: TTLStateFile? = nil, log: Logger, publish: @escaping Publish
     ) {
+        ttlStates = TTLStates(stateFile)
         self.machine = machine
         self.runner = runner
         self.clients = clients
@@ -54,6 +58,7 @@ package actor HealthMonitor {
     package func stop() {
         for service in services.values { for task in service.tasks.values { task.cancel() } }
         services = [:]
+        saveTTLStates()
     }
 
     // MARK: - Services
@@ -62,18 +67,22 @@ package actor HealthMonitor {
     /// the first results.
     package func restore(_ instances: [ServiceInstance]) async {
         earlier = instances
-        let now = ContinuousClock.now
-        for place in services.keys { takeOver(place, at: now) }
+        for place in services.keys { takeOver(place) }
         await publishIfChanged()
     }
 
-    private func takeOver(_ place: QualifiedID, at now: ContinuousClock.Instant) {
+    private func takeOver(_ place: QualifiedID) {
         guard
             let index = earlier.firstIndex(where: {
                 $0.service == place.service && $0.id == place.id
             })
         else { return }
-        services[place]?.health.restore(earlier.remove(at: index).checks, at: now)
+        services[place]?.health.restore(earlier.remove(at: index).checks)
+        // Released versions kept the state of TTL checks only in the store.
+        guard let health = services[place]?.health else { return }
+        for (check, state) in zip(health.definition.checks, health.checks) where state.last == nil {
+            noteTTLState(of: check, of: place)
+        }
     }
 
     /// Replaces the services. Unchanged checks keep running.
@@ -86,17 +95,22 @@ package actor HealthMonitor {
         for (place, service) in services where !wanted.contains(place) {
             for task in service.tasks.values { task.cancel() }
             services[place] = nil
+            for check in service.health.definition.checks where check.ttl != nil {
+                ttlStates[TTLStateFile.key(check, of: place)] = nil
+            }
             log.notice("a service definition was removed", metadata: place.metadata)
         }
         for (place, definition) in zip(places, definitions) {
             if services[place] == nil {
                 services[place] = Watched(health: ServiceHealth(definition, at: now))
-                takeOver(place, at: now)
             } else {
                 services[place]?.health.update(definition, at: now)
             }
             startChecks(of: place, definition)
+            takeOver(place)
         }
+        if coverage == .complete { ttlStates.keep(ttlKeys) }
+        scheduleSave()
         await publishIfChanged()
     }
 
@@ -108,16 +122,73 @@ package actor HealthMonitor {
         }
         for check in wanted where services[place]?.tasks[check] == nil {
             for warning in check.warnings { log.warning("\(warning)", metadata: place.metadata) }
+            resume(check, of: place)
             services[place]?.tasks[check] = Task { await self.run(check, of: place) }
+        }
+    }
+
+    // MARK: - The state of TTL checks
+
+    private var ttlKeys: Set<String> {
+        Set(
+            services.flatMap { place, service in
+                service.health.definition.checks.filter { $0.ttl != nil }
+                    .map { TTLStateFile.key($0, of: place) }
+            })
+    }
+
+    /// Gives a TTL check its saved state, which takes precedence over its record in the store.
+    private func resume(_ check: CheckDefinition, of place: QualifiedID) {
+        guard let ttl = check.ttl, let health = services[place]?.health,
+            let index = health.definition.checks.firstIndex(of: check)
+        else { return }
+        guard let saved = ttlStates.resume(TTLStateFile.key(check, of: place)) else {
+            return noteTTLState(of: check, of: place)
+        }
+        _ = services[place]?.health.record(
+            saved.result(ttl: ttl, at: Date()), ofCheck: index, at: .now)
+    }
+
+    /// Notes the current state of a TTL check whose TTL starts now.
+    private func noteTTLState(of check: CheckDefinition, of place: QualifiedID) {
+        guard check.ttl != nil, let health = services[place]?.health,
+            let index = health.definition.checks.firstIndex(of: check)
+        else { return }
+        let state: CheckHealth = health.checks[index]
+        ttlStates[TTLStateFile.key(check, of: place)] = TTLStateFile.State(
+            result: CheckResult(state.status, state.last?.reason ?? state.reason), updated: Date())
+        scheduleSave()
+    }
+
+    private func scheduleSave() {
+        guard ttlStates.isDirty, pendingSave == nil else { return }
+        pendingSave = Task {
+            guard (try? await Task.sleep(for: TTLStateFile.writeDelay)) != nil else { return }
+            saveTTLStates()
+        }
+    }
+
+    private func saveTTLStates() {
+        pendingSave.take()?.cancel()
+        ttlStates.save(log)
+    }
+
+    /// Restarts the TTL and the deregistration timer of checks that were registered again.
+    func noteRegistration(ofChecks ids: Set<String>) {
+        for (place, service) in services {
+            for (index, check) in service.health.definition.checks.enumerated()
+            where ids.contains(check.id) {
+                services[place]?.health.noteRegistration(ofCheck: index, at: .now)
+                services[place]?.reports[check.legacyID] = .now
+                noteTTLState(of: check, of: place)
+            }
         }
     }
 
     // MARK: - Checks
 
     private func run(_ check: CheckDefinition, of place: QualifiedID) async {
-        if case .report(let limit) = check.probe {
-            return await awaitReports(check, of: place, within: limit)
-        }
+        if let ttl = check.ttl { return await awaitReports(check, of: place, within: ttl) }
         // The first run starts after a short delay. Later runs are spread over the interval, so
         // that the checks do not all run at once.
         var pause = Self.random(upTo: min(check.interval, Self.maxInitialDelay))
@@ -154,7 +225,7 @@ package actor HealthMonitor {
                 continue
             }
             since = .now
-            await record(await runner.run(check), check, of: place)
+            await record(.expired, check, of: place)
         }
     }
 
@@ -179,7 +250,7 @@ package actor HealthMonitor {
         matches.removeAll { $0.check.isShared }
         for (place, check) in copies {
             services[place]?.reports[check.legacyID] = .now
-            await record(result, check, of: place)
+            await record(result, check, of: place, isReport: true)
         }
         if !copies.isEmpty, matches.isEmpty { return .accepted }
         let candidates = [
@@ -189,19 +260,23 @@ package actor HealthMonitor {
             return matches.isEmpty ? .unknown : .ambiguous(matches.map(\.check.id).sorted())
         }
         services[place]?.reports[check.legacyID] = .now
-        await record(result, check, of: place)
+        await record(result, check, of: place, isReport: true)
         return .accepted
     }
 
-    private func record(_ result: CheckResult, _ check: CheckDefinition, of place: QualifiedID)
-        async
-    {
+    private func record(
+        _ result: CheckResult, _ check: CheckDefinition, of place: QualifiedID,
+        isReport: Bool = false
+    ) async {
         // Discard the result if the check's definition changed during the run.
         guard var health = services[place]?.health,
             let index = health.definition.checks.firstIndex(of: check)
         else { return }
         let hasChanged = health.record(result, ofCheck: index, at: .now)
         services[place]?.health = health
+        if hasChanged || isReport { noteTTLState(of: check, of: place) }
+        // An expiry can wait, because it follows from the saved time.
+        if hasChanged, isReport { saveTTLStates() }
         if hasChanged {
             let now = health.checks[index]
             log.log(

@@ -8,21 +8,16 @@ package struct ServiceHealth: Sendable {
     package private(set) var definition: ServiceDefinition
     /// The state of each check, in definition order.
     package private(set) var checks: [CheckHealth]
-    /// When the service became critical; nil if it is not critical.
-    private var criticalSince: ContinuousClock.Instant?
 
     /// Creates the state of a service whose checks have not run yet.
     package init(_ definition: ServiceDefinition, at now: ContinuousClock.Instant) {
         self.definition = definition
         checks = definition.checks.map { CheckHealth($0, at: now) }
-        noteSeverity(at: now)
     }
 
     /// Adopts the check statuses from before the agent's restart, which apply until the first
     /// results.
-    package mutating func restore(
-        _ earlier: [ServiceInstance.Check], at now: ContinuousClock.Instant
-    ) {
+    package mutating func restore(_ earlier: [ServiceInstance.Check]) {
         // Unnamed checks of one kind share a name. Without a matching ID they are paired in order.
         var earlier = earlier
         let ids = Set(definition.checks.map(\.id))
@@ -33,17 +28,18 @@ package struct ServiceHealth: Sendable {
             guard let match else { continue }
             checks[index].restore(earlier.remove(at: match))
         }
-        noteSeverity(at: now)
     }
 
     /// Records a check's result; returns true if the check's status changed.
     package mutating func record(
         _ result: CheckResult, ofCheck index: Int, at now: ContinuousClock.Instant
     ) -> Bool {
-        let hasChanged = checks[index].record(
-            result, definition.checks[index].thresholds, at: now)
-        noteSeverity(at: now)
-        return hasChanged
+        checks[index].record(result, definition.checks[index].thresholds, at: now)
+    }
+
+    /// Restarts the deregistration timer of a check that was registered again.
+    mutating func noteRegistration(ofCheck index: Int, at now: ContinuousClock.Instant) {
+        checks[index].registered = now
     }
 
     /// Replaces the definition. Unchanged checks keep their state.
@@ -60,21 +56,15 @@ package struct ServiceHealth: Sendable {
             }
             return probe == check.probe ? health : health.renewed()
         }
-        noteSeverity(at: now)
     }
 
-    private mutating func noteSeverity(at now: ContinuousClock.Instant) {
-        let isCritical = checks.contains { $0.status == .critical }
-        criticalSince = isCritical ? criticalSince ?? now : nil
-    }
-
-    /// When the service will be deregistered if it stays critical; nil for never.
+    /// When the service will be deregistered if its checks stay critical; nil for never. Each check
+    /// has its own timer.
     package var deregistrationTime: ContinuousClock.Instant? {
-        guard let criticalSince else { return nil }
-        let pauses = zip(definition.checks, checks).compactMap { definition, check in
-            check.status == .critical ? definition.deregisterAfter : nil
-        }
-        return pauses.min().map { criticalSince + $0 }
+        zip(definition.checks, checks).compactMap { definition, check in
+            guard check.status == .critical else { return nil }
+            return definition.deregisterAfter.map { max(check.since, check.registered) + $0 }
+        }.min()
     }
 
     /// The instance to register; nil if the service has been critical for too long.

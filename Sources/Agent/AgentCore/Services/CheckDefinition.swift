@@ -75,6 +75,8 @@ package struct CheckDefinition: Hashable, Sendable {
     /// The display name.
     package var name: String
     package var probe: Probe
+    /// Nil unless it is a TTL check.
+    var ttl: Duration? { if case .report(let ttl) = probe { ttl } else { nil } }
     /// A description for operators.
     package var notes = ""
     /// The time between runs.
@@ -85,7 +87,7 @@ package struct CheckDefinition: Hashable, Sendable {
     package var initialStatus = ServiceInstance.Status.critical
     /// The consecutive results that are needed to change the status.
     package var thresholds = Thresholds()
-    /// How long the service may be critical before it is deregistered; nil for no limit.
+    /// How long the check may be critical before its service is deregistered; nil for no limit.
     package var deregisterAfter: Duration?
     /// The ID of the local service whose checks replace this one.
     var aliasedService: String?

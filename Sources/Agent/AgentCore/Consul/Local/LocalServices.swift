@@ -49,18 +49,21 @@ actor LocalServices {
         _ edit: @Sendable (inout Registrations, [ServiceDefinition]) throws(ConsulError) -> Void
     ) async throws(ConsulError) {
         var next = registrations
+        next.registeredChecks = []
         try edit(&next, all)
         let records = next.records
-        guard !records.elementsEqual(registrations.records, by: ==) else {
-            return await lastUpdate?.value ?? ()
+        if records.elementsEqual(registrations.records, by: ==) {
+            await lastUpdate?.value
+        } else {
+            do {
+                try file?.write(records)
+            } catch {
+                throw ConsulError(.internalServerError, "the change cannot be saved: \(error)")
+            }
+            registrations = next
+            await updateMonitor()
         }
-        do {
-            try file?.write(records)
-        } catch {
-            throw ConsulError(.internalServerError, "the change cannot be saved: \(error)")
-        }
-        registrations = next
-        await updateMonitor()
+        await monitor.noteRegistration(ofChecks: next.registeredChecks)
     }
 
     private func updateMonitor() async {

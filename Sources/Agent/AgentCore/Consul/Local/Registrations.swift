@@ -25,6 +25,8 @@ struct Registrations: Sendable {
     /// The reasons for maintenance mode, by service.
     var maintenance: [String: String] = [:]
     var nodeMaintenance: String?
+    /// The IDs of the checks that the current change has registered, even if they are unchanged.
+    var registeredChecks: Set<String> = []
 
     /// All services of this node. A registration replaces a file's service with the same ID, but
     /// keeps its checks.
@@ -83,6 +85,7 @@ struct Registrations: Sendable {
     }
 
     mutating func register(_ check: Check) throws(ConsulError) {
+        registeredChecks.insert(check.definition.id)
         if let index = checks.firstIndex(where: { $0.definition.id == check.definition.id }) {
             checks[index] = check
         } else {

@@ -1,0 +1,38 @@
+import FoundationEssentials
+import Logging
+
+/// The last state of each TTL check, in memory and in its file.
+struct TTLStates {
+    private let file: TTLStateFile?
+    private var states: [String: TTLStateFile.State]
+    /// The keys whose states come from before the restart, and have not been resumed.
+    private var unclaimed: Set<String>
+    /// Whether the file lacks a change.
+    private(set) var isDirty: Bool = false
+
+    init(_ file: TTLStateFile?) {
+        self.file = file
+        states = file?.read() ?? [:]
+        unclaimed = Set(states.keys)
+    }
+
+    /// The state from before the restart. Only the first call for a check returns it.
+    mutating func resume(_ key: String) -> TTLStateFile.State? {
+        unclaimed.remove(key).flatMap { states[$0] }
+    }
+
+    subscript(key: String) -> TTLStateFile.State? {
+        get { states[key] }
+        set { (states[key], isDirty) = (newValue, true) }
+    }
+
+    /// Drops the states of all other checks.
+    mutating func keep(_ keys: Set<String>) {
+        for key in states.keys where !keys.contains(key) { self[key] = nil }
+    }
+
+    mutating func save(_ log: Logger) {
+        if isDirty { file?.write(states, log) }
+        isDirty = false
+    }
+}
