@@ -59,6 +59,11 @@ package actor Agent {
             stateFile: TTLStateFile(path: settings.stateDirectory + "/ttl-checks"), log: log
         ) {
             await registrar.publish($0, isComplete: $1)
+        } publishNode: { checks in
+            guard settings.consul != nil || !settings.labels.isEmpty else { return }
+            await registrar.publish(
+                NodeRecord(address: machine.address, metadata: settings.labels, checks: checks),
+                of: machine.node)
         }
         let templates = TemplateEngine(
             client, on: machine, labels: settings.labels, stateDirectory: settings.stateDirectory,

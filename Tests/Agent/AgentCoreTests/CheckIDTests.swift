@@ -40,6 +40,25 @@ import Testing
         await monitor.stop()
     }
 
+    @Test("a service that is added later has the current state of the node's checks")
+    func nodeCheck() async throws {
+        let monitor = HealthMonitor(
+            .init(node: "n1", address: "127.0.0.1"),
+            CheckRunner(on: MultiThreadedEventLoopGroup.singleton),
+            log: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        ) { _, _ in }
+        var registrations = Registrations()
+        try registrations.register(RegistrationBody.check(Array(#"{"Name":"n","TTL":"1h"}"#.utf8)))
+        let node: ServiceDefinition = registrations.node(with: [])
+        await monitor.watch([], .complete, node: node)
+        #expect(await monitor.report(CheckResult(.warning, ""), check: "n") == .accepted)
+        let web = ServiceDefinition(name: "web", id: "1")
+        await monitor.watch(
+            registrations.merged(with: [web], nodeChecks: []), .complete, node: node)
+        #expect(await monitor.state.flatMap(\.health.checks).map(\.status) == [.warning])
+        await monitor.stop()
+    }
+
     @Test("after a restart, checks with the same name keep their own status")
     func restart() {
         var health = ServiceHealth(services[1], at: .now)

@@ -97,6 +97,33 @@ def health(api):
         assert len(ids(api, "health/service/web?passing")) == 2
 
 
+def node_checks(api):
+    """They are listed once for the node, with or without services, and count for every service."""
+    def listed(path):
+        return {c["CheckID"]: pick(c, "Status", "ServiceID") for c in api.get(path).json}
+
+    alive = {"serfHealth": ("passing", "")}
+    api.put("agent/maintenance?enable=true")
+    assert listed("health/state/critical") == {"_node_maintenance": ("critical", "")}
+    api.put("agent/maintenance?enable=false")
+    api.put("agent/check/register", {"Name": "disk", "TTL": "10m", "Notes": "n"})
+    assert listed("health/node/n1") == {**alive, "disk": ("critical", "")}
+    api.put("agent/check/pass/disk")
+    api.register(Name="app")
+    assert ids(api, "health/service/app?passing") == ["app"] and api.get("health/checks/app").json == []
+    waiting = api.block("health/service/app", api.get("health/service/app").index)
+    api.put("agent/check/fail/disk?note=full")
+    [entry] = waiting.result(30).json
+    assert {c["CheckID"]: pick(c, "Status", "ServiceID") for c in entry["Checks"]} == {
+        **alive, "disk": ("critical", "")}
+    assert ids(api, "health/service/app?passing") == []
+    assert [pick(c, "Name", "Output", "Notes", "ServiceID", "Type") for c in api.get("agent/checks").json.values()] == [
+        ("disk", "full", "n", "", "ttl")]
+    api.put("agent/check/deregister/disk")
+    assert listed("health/node/n1") == alive and ids(api, "health/service/app?passing") == ["app"]
+    api.put("agent/service/deregister/app")
+
+
 def filters(api):
     both, web, other = ["pg/p1 #@:", "web"], ["web"], ["pg/p1 #@:"]
     for expression, expected in [
@@ -216,7 +243,7 @@ def errors(api):
 
 
 def check(api):
-    for part in registration, health, filters, cluster, keys, blocking, errors:
+    for part in node_checks, registration, health, filters, cluster, keys, blocking, errors:
         part(api)
         print(part.__name__, "passed")
 

@@ -16,7 +16,6 @@ final class ConsulAPI: Sendable {
     private static let maxURIBytes: Int = 16 << 10
     /// How long a change waits for the store, so that the caller's next read shows it.
     private static let visibilityWait: TimeAmount = .seconds(2)
-    private static let announceInterval: Duration = .seconds(1)
 
     let catalog: ConsulCatalog
     private let access: ConsulAccess
@@ -24,7 +23,6 @@ final class ConsulAPI: Sendable {
     private let registrar: Registrar
     private let agent: AgentRoutes
     private let kv: KVRoutes
-    private let log: Logger
     private let requestCount: Atomic<Int> = Atomic(0)
     /// The number of the registrar's writes that the catalog is known to include.
     private let visibleWrites: Atomic<Int> = Atomic(0)
@@ -51,7 +49,6 @@ final class ConsulAPI: Sendable {
         self.access = access
         self.client = client
         self.registrar = registrar
-        self.log = log
     }
 
     /// Runs until the task is cancelled.
@@ -59,7 +56,6 @@ final class ConsulAPI: Sendable {
         await withTaskGroup { group in
             group.addTask { await self.kv.queries.watch() }
             group.addTask { await self.agent.services.run() }
-            group.addTask { await self.announceNode() }
         }
     }
 
@@ -163,27 +159,5 @@ final class ConsulAPI: Sendable {
             }
         }
         return HTTPReply(.string(""))
-    }
-
-    /// Keeps this node's record in the store, under the agent's current lease.
-    private func announceNode() async {
-        var announced: Int64 = 0
-        repeat {
-            let (view, lease) = await (catalog.view, registrar.leaseID)
-            let (node, known) = (view.ownNode, view.known)
-            guard lease != 0, known.interruption == nil,
-                lease != announced || known.nodes[node.name] == nil
-            else { continue }
-            do {
-                let key = NodeRecord.key(of: node.name, known.directory.keys)
-                try await client.put(Array(key.utf8), node.record.bytes, lease: lease)
-                announced = lease
-            } catch {
-                guard error.kind == .refused(.permissionDenied) else { continue }
-                return log.warning(
-                    "cannot store the node record, so other agents list this node only while it has services: \(error)"
-                )
-            }
-        } while (try? await Task.sleep(for: Self.announceInterval)) != nil
     }
 }

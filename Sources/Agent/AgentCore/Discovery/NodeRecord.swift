@@ -1,13 +1,15 @@
 import JSONCoding
 import KVDiscovery
 
-/// The record that an agent with the Consul API stores for its node, so that a node without
-/// services is listed too. The key has no second slash, which makes readers of instances ignore it.
+/// A node's record in the store, so that a node without services is listed too. The key has no
+/// second slash, which makes readers of instances ignore it.
 struct NodeRecord: Hashable, Sendable {
     private static let marker: String = ".node:"
 
     var address: String
     var metadata: [String: String] = [:]
+    /// The node's own checks. Each of its instances has copies, for readers of single instances.
+    var checks: [ServiceInstance.Check] = []
 
     static func key(of node: String, _ keys: InstanceKeys) -> String { keys.prefix + marker + node }
 
@@ -16,10 +18,28 @@ struct NodeRecord: Hashable, Sendable {
         return key.hasPrefix(start) ? String(key.dropFirst(start.count)) : nil
     }
 
+    /// The record without the results of its checks.
+    var withoutHealth: NodeRecord {
+        var record: NodeRecord = self
+        for index in checks.indices {
+            (record.checks[index].status, record.checks[index].reason) = (.passing, "")
+        }
+        return record
+    }
+
     var bytes: [UInt8] {
-        Array(
-            JSON.object([("nodeAddress", .string(address)), ("meta", .strings(metadata))]).text.utf8
-        )
+        var members: [(String, JSON)] = [
+            ("nodeAddress", .string(address)), ("meta", .strings(metadata)),
+        ]
+        if !checks.isEmpty { members.append(("checks", .array(checks.map(Self.json)))) }
+        return Array(JSON.object(members).text.utf8)
+    }
+
+    private static func json(_ check: ServiceInstance.Check) -> JSON {
+        .strings([
+            "id": check.id, "name": check.name, "status": check.status.rawValue,
+            "reason": check.reason, "notes": check.notes, "kind": check.kind,
+        ])
     }
 }
 
@@ -29,6 +49,17 @@ extension NodeRecord {
             let address = try? object.string("nodeAddress")
         else { return nil }
         self.init(address: address, metadata: (try? object.stringMap("meta")) ?? [:])
+        checks = object.elements("checks").compactMap(Self.check)
+    }
+
+    private static func check(_ node: FileNode) -> ServiceInstance.Check? {
+        guard var object = try? FileObject(node, "a check") else { return nil }
+        func text(_ name: String) -> String { (try? object.string(name)) ?? "" }
+        var check = ServiceInstance.Check(
+            name: text("name"), status: .init(rawValue: text("status")) ?? .critical,
+            reason: text("reason"))
+        (check.id, check.notes, check.kind) = (text("id"), text("notes"), text("kind"))
+        return check
     }
 }
 

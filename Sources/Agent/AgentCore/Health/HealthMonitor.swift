@@ -18,11 +18,16 @@ package actor HealthMonitor {
     /// The maximum delay before a check's first run.
     private static let maxInitialDelay = Duration.seconds(1)
 
+    /// The node is watched like a service, under a name that no service can have.
+    private static let nodePlace = QualifiedID(service: "", id: "")
+
     private let machine: ServiceDefinition.Machine
     private let runner: CheckRunner
     private let clients: ClientBudget?
     private let log: Logger
     private let publish: Publish
+    private let publishNode: PublishNode
+    private var publishedNode: [ServiceInstance.Check]?
     private var services: [QualifiedID: Watched] = [:]
     private var published: (instances: [ServiceInstance], areAll: Bool)?
     /// How completely the definitions are loaded. Nothing is published until all sources have been
@@ -36,10 +41,14 @@ package actor HealthMonitor {
     package typealias Publish =
         @Sendable (_ instances: [ServiceInstance], _ areAll: Bool) async -> Void
 
+    /// Receives the node's checks whenever one changes.
+    package typealias PublishNode = @Sendable ([ServiceInstance.Check]) async -> Void
+
     /// A monitor without services. It reserves the descriptors for its checks from `clients`.
     package init(
         _ machine: ServiceDefinition.Machine, _ runner: CheckRunner, clients: ClientBudget? = nil,
-        stateFile: TTLStateFile? = nil, log: Logger, publish: @escaping Publish
+        stateFile: TTLStateFile? = nil, log: Logger, publish: @escaping Publish,
+        publishNode: @escaping PublishNode = { _ in }
     ) {
         ttlStates = TTLStates(stateFile)
         self.machine = machine
@@ -47,12 +56,17 @@ package actor HealthMonitor {
         self.clients = clients
         self.log = log
         self.publish = publish
+        self.publishNode = publishNode
     }
 
     /// The health of all services, for `kvagent status`.
     package var state: [(place: QualifiedID, health: ServiceHealth)] {
-        services.sorted { $0.key < $1.key }.map { ($0.key, $0.value.health) }
+        services.filter { $0.key != Self.nodePlace }.sorted { $0.key < $1.key }
+            .map { ($0.key, $0.value.health) }
     }
+
+    /// The node's own checks, with their latest output.
+    var nodeChecks: [ServiceInstance.Check] { services[Self.nodePlace]?.health.latestResults ?? [] }
 
     /// Cancels all checks.
     package func stop() {
@@ -68,6 +82,7 @@ package actor HealthMonitor {
     package func restore(_ instances: [ServiceInstance]) async {
         earlier = instances
         for place in services.keys { takeOver(place) }
+        shareNodeHealth()
         await publishIfChanged()
     }
 
@@ -77,19 +92,52 @@ package actor HealthMonitor {
                 $0.service == place.service && $0.id == place.id
             })
         else { return }
-        services[place]?.health.restore(earlier.remove(at: index).checks)
+        let checks: [ServiceInstance.Check] = earlier.remove(at: index).checks
+        restore(checks, of: place)
+        let nodeIDs: Set<String> = Set(nodeChecks.map(\.id))
+        restore(checks.filter { nodeIDs.contains($0.id) }, of: Self.nodePlace)
+    }
+
+    private func restore(_ checks: [ServiceInstance.Check], of place: QualifiedID) {
+        services[place]?.health.restore(checks)
         // Released versions kept the state of TTL checks only in the store.
-        guard let health = services[place]?.health else { return }
-        for (check, state) in zip(health.definition.checks, health.checks) where state.last == nil {
+        for (index, check) in ownChecks(of: place)
+        where services[place]?.health.checks[index].last == nil {
             noteTTLState(of: check, of: place)
         }
     }
 
+    /// The checks that run for a service or for the node, with their positions in its definition.
+    private func ownChecks(of place: QualifiedID) -> [(offset: Int, element: CheckDefinition)] {
+        (services[place]?.health.definition.checks ?? []).enumerated().filter {
+            !$0.element.isOfNode || place == Self.nodePlace
+        }
+    }
+
+    private func shareNodeHealth() {
+        guard let node = services[Self.nodePlace]?.health, !node.checks.isEmpty else { return }
+        for place in services.keys { services[place]?.health.adopt(from: node) }
+    }
+
     /// Replaces the services. Unchanged checks keep running.
-    package func watch(_ definitions: [ServiceDefinition], _ coverage: LoadProgress) async {
+    ///
+    /// - Parameter node: the node's checks and maintenance mode, which the services have too.
+    package func watch(
+        _ serviceDefinitions: [ServiceDefinition], _ coverage: LoadProgress,
+        node: ServiceDefinition = ServiceDefinition(name: "", id: "")
+    ) async {
+        precondition(node.qualifiedID == Self.nodePlace)
         self.coverage = coverage
-        clients?.reserve(for: definitions.flatMap(\.checks))
+        // No service runs its copy of a node's check, so the node must have each of them.
+        var node: ServiceDefinition = node
+        for check in serviceDefinitions.flatMap(\.checks)
+        where check.isOfNode && !node.checks.contains(check) {
+            node.checks.append(check)
+        }
+        clients?.reserve(
+            for: node.checks + serviceDefinitions.flatMap(\.checks).filter { !$0.isOfNode })
         let now = ContinuousClock.now
+        let definitions = [node] + serviceDefinitions
         let places = definitions.map(\.qualifiedID)
         let wanted = Set(places)
         for (place, service) in services where !wanted.contains(place) {
@@ -106,16 +154,17 @@ package actor HealthMonitor {
             } else {
                 services[place]?.health.update(definition, at: now)
             }
-            startChecks(of: place, definition)
+            startChecks(of: place)
             takeOver(place)
         }
+        shareNodeHealth()
         if coverage == .complete { ttlStates.keep(ttlKeys) }
         scheduleSave()
         await publishIfChanged()
     }
 
-    private func startChecks(of place: QualifiedID, _ definition: ServiceDefinition) {
-        let wanted = Set(definition.checks)
+    private func startChecks(of place: QualifiedID) {
+        let wanted = Set(ownChecks(of: place).map(\.element))
         for (check, task) in services[place]?.tasks ?? [:] where !wanted.contains(check) {
             task.cancel()
             services[place]?.tasks[check] = nil
@@ -175,9 +224,8 @@ package actor HealthMonitor {
 
     /// Restarts the TTL and the deregistration timer of checks that were registered again.
     func noteRegistration(ofChecks ids: Set<String>) {
-        for (place, service) in services {
-            for (index, check) in service.health.definition.checks.enumerated()
-            where ids.contains(check.id) {
+        for place in services.keys {
+            for (index, check) in ownChecks(of: place) where ids.contains(check.id) {
                 services[place]?.health.noteRegistration(ofCheck: index, at: .now)
                 services[place]?.reports[check.legacyID] = .now
                 noteTTLState(of: check, of: place)
@@ -240,9 +288,8 @@ package actor HealthMonitor {
     /// Records a result for the one TTL check that `id` names.
     package func report(_ result: CheckResult, check id: String) async -> ReportOutcome {
         var matches: [(place: QualifiedID, check: CheckDefinition)] = []
-        for (place, service) in services {
-            for check in service.health.definition.checks
-            where [check.id, check.legacyID].contains(id) {
+        for place in services.keys {
+            for (_, check) in ownChecks(of: place) where [check.id, check.legacyID].contains(id) {
                 if case .report = check.probe { matches.append((place, check)) }
             }
         }
@@ -274,24 +321,31 @@ package actor HealthMonitor {
         else { return }
         let hasChanged = health.record(result, ofCheck: index, at: .now)
         services[place]?.health = health
+        if place == Self.nodePlace { shareNodeHealth() }
         if hasChanged || isReport { noteTTLState(of: check, of: place) }
         // An expiry can wait, because it follows from the saved time.
         if hasChanged, isReport { saveTTLStates() }
         if hasChanged {
             let now = health.checks[index]
+            let subject = place == Self.nodePlace ? "the node" : "\(place.service)/\(place.id)"
             log.log(
                 level: now.status == .passing ? .notice : .warning,
-                "\(place.service)/\(place.id) is \(now.status.rawValue)",
+                "\(subject) is \(now.status.rawValue)",
                 metadata: ["check": "\(check.name)", "reason": "\(now.reason)"])
         }
         await publishIfChanged()
     }
 
     private func publishIfChanged() async {
-        let now = ContinuousClock.now
-        let instances = services.sorted { $0.key < $1.key }.compactMap {
-            $0.value.health.instance(on: machine, at: now)
+        if coverage > .partial, let node = services[Self.nodePlace]?.health {
+            let checks: [ServiceInstance.Check] = node.results + node.definition.maintenanceChecks
+            if checks != publishedNode {
+                publishedNode = checks
+                await publishNode(checks)
+            }
         }
+        let now = ContinuousClock.now
+        let instances = state.compactMap { $0.health.instance(on: machine, at: now) }
         let areAll = coverage == .complete
         guard coverage > .partial, published.map({ $0 != (instances, areAll) }) ?? true else {
             return

@@ -37,6 +37,14 @@ package struct ServiceHealth: Sendable {
         checks[index].record(result, definition.checks[index].thresholds, at: now)
     }
 
+    /// Takes the states of the node's checks from the node, which runs them.
+    mutating func adopt(from node: ServiceHealth) {
+        for (index, check) in definition.checks.enumerated() where check.isOfNode {
+            guard let source = node.definition.checks.firstIndex(of: check) else { continue }
+            checks[index] = node.checks[source]
+        }
+    }
+
     /// Restarts the deregistration timer of a check that was registered again.
     mutating func noteRegistration(ofCheck index: Int, at now: ContinuousClock.Instant) {
         checks[index].registered = now
@@ -72,7 +80,12 @@ package struct ServiceHealth: Sendable {
         on machine: ServiceDefinition.Machine, at now: ContinuousClock.Instant
     ) -> ServiceInstance? {
         if let deregistrationTime, now >= deregistrationTime { return nil }
-        let results = zip(definition.checks, checks).map { definition, check in
+        return definition.instance(on: machine, results)
+    }
+
+    /// The results as they are stored.
+    var results: [ServiceInstance.Check] {
+        zip(definition.checks, checks).map { definition, check in
             var result = ServiceInstance.Check(
                 name: definition.name, status: check.status, reason: Self.shortened(check.reason))
             result.id = definition.id
@@ -80,10 +93,18 @@ package struct ServiceHealth: Sendable {
             result.kind = definition.probe.kind
             return result
         }
-        return definition.instance(on: machine, results)
     }
 
-    private static func shortened(_ text: String) -> String {
+    /// The results with their latest output in full, followed by the maintenance modes.
+    var latestResults: [ServiceInstance.Check] {
+        zip(results, checks).map { result, check in
+            var result = result
+            result.reason = check.last?.reason ?? check.reason
+            return result
+        } + definition.maintenanceChecks
+    }
+
+    static func shortened(_ text: String) -> String {
         String(decoding: text.utf8.prefix(maxStoredBytes), as: UTF8.self)
     }
 }

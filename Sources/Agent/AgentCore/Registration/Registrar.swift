@@ -31,6 +31,9 @@ package actor Registrar {
     private let ttlSeconds: Int64
     private let log: Logger
     private var registration = RegistrationState()
+    private var auxiliary = AuxiliaryKeys()
+    /// Nil until it is published.
+    private var nodeRecord: AuxiliaryKeys.Write?
     /// The arguments of the last `publish`.
     private var published: (instances: [ServiceInstance], areAll: Bool)?
     /// Nil until the overrides are read. Registering earlier would put a drained instance back in
@@ -90,6 +93,17 @@ package actor Registrar {
         updateDesired()
     }
 
+    /// Sets the node's record. It is written before the instances, so that readers never see an
+    /// instance without its node's metadata.
+    func publish(_ record: NodeRecord, of node: String) {
+        nodeRecord = AuxiliaryKeys.Write(
+            key: NodeRecord.key(of: node, keys), value: record.bytes, isLeased: true,
+            purpose:
+                "other agents lack this node's metadata, and list it only while it has services"
+        )
+        wakeups.wake()
+    }
+
     /// Records reflect overrides for readers that are unaware of them, such as gRPC's resolver.
     private func updateDesired() {
         guard let published, let overrides else { return }
@@ -111,6 +125,10 @@ package actor Registrar {
 
     /// Restores this agent's keys if the watch events show that another client changed them.
     package func handleEvents(_ events: [Etcd.Event]) async {
+        for event in events where event.type == .delete && event.kv.keyText == nodeRecord?.key {
+            auxiliary.lost(event.kv.keyText)
+            wakeups.wake()
+        }
         let suspects = events.filter { event in
             guard event.type == .delete || event.kv.lease != leaseID else { return false }
             return ownInstance(at: event.kv.keyText) != nil
@@ -191,7 +209,7 @@ package actor Registrar {
 
     private func retryRejected() async {
         while (try? await Task.sleep(for: Self.rejectionRetryInterval)) != nil {
-            guard !registration.rejections.isEmpty else { continue }
+            guard auxiliary.retryRejected() || !registration.rejections.isEmpty else { continue }
             registration.retryRejected()
             wakeups.wake()
         }
@@ -221,6 +239,7 @@ package actor Registrar {
     /// Starts using a lease: either the resumed one, or a new one without keys.
     private func begin(_ lease: Int64) {
         if lease != leaseID, lease != leaseFile.read() { registration.leaseExpired() }
+        if lease != leaseID { auxiliary = AuxiliaryKeys() }
         leaseID = lease
         leaseFile.save(lease, log)
         wakeups.wake()
@@ -268,7 +287,7 @@ package actor Registrar {
     /// Waits until the store has what was published, and returns the number of writes so far; nil
     /// if the store is unavailable or the deadline passes.
     func awaitRegistration(until deadline: NIODeadline) async -> Int? {
-        while !hasReadPrevious || !registration.isSettled {
+        while !hasReadPrevious || !registration.isSettled || nextAuxiliaryWrite() != nil {
             if case .waiting = condition { return nil }
             guard !Task.isCancelled, .now() < deadline else { return nil }
             await roundEnded.wait(until: deadline)
@@ -286,13 +305,19 @@ package actor Registrar {
     ) async {
         for await _ in wakeups {
             defer { endRound() }
-            while !Task.isCancelled, leaseID != 0, !hasReadPrevious || registration.next != nil {
+            while !Task.isCancelled, leaseID != 0 {
                 do throws(KVClientError) {
                     guard hasReadPrevious else {
                         await recalled(try await readPrevious())
                         continue
                     }
-                    if let step = registration.next { try await attempt(step) }
+                    if let write = nextAuxiliaryWrite() {
+                        try await attempt(write)
+                    } else if let step = registration.next {
+                        try await attempt(step)
+                    } else {
+                        break
+                    }
                 } catch {
                     // The lease has expired. The session detects that too, and grants a new one.
                     if case .refused(.notFound) = error.kind { break }
@@ -301,6 +326,31 @@ package actor Registrar {
                 }
             }
         }
+    }
+
+    private func nextAuxiliaryWrite() -> AuxiliaryKeys.Write? {
+        auxiliary.next(of: nodeRecord.map { [$0] } ?? [])
+    }
+
+    private func attempt(_ write: AuxiliaryKeys.Write) async throws(KVClientError) {
+        stepCount += 1
+        let lease: Int64 = leaseID
+        var request = Etcd.TxnRequest()
+        request.success = [
+            write.value.map { .put(Array(write.key.utf8), $0, lease: write.isLeased ? lease : 0) }
+                ?? .deletion(.key(write.key))
+        ]
+        do {
+            _ = try await client.txn(request)
+            if lease == leaseID { auxiliary.succeeded(write) }
+            succeed()
+        } catch {
+            guard error.isRejectionOfRecord else { throw error }
+            if auxiliary.reject(write, mayRetry: error.kind != .refused(.permissionDenied)) {
+                log.warning("cannot store \(write.key), so \(write.purpose): \(error)")
+            }
+        }
+        if registration.isSettled { endRound() }
     }
 
     /// Throws unless the step succeeds or the store rejects this one record.

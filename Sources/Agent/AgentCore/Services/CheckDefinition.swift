@@ -93,6 +93,8 @@ package struct CheckDefinition: Hashable, Sendable {
     var aliasedService: String?
     /// Whether it is a copy of a node's check, or of an aliased service's.
     var isShared = false
+    /// Whether it is a check of the node, which runs once and counts for all services.
+    var isOfNode = false
     /// Settings that were adjusted; logged when the check starts.
     package var warnings: [String] = []
 

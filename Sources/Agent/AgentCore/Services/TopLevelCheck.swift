@@ -83,10 +83,17 @@ extension ServiceDefinition {
 
 extension [TopLevelCheck] {
     /// The checks that every service of the node gets.
-    var nodeChecks: [CheckDefinition] { filter { $0.serviceID == nil }.map(\.check.shared) }
+    var nodeChecks: [CheckDefinition] { filter { $0.serviceID == nil }.map(\.check.ofNode) }
 }
 
 extension CheckDefinition {
+    /// The check as one of the node. An alias is instead resolved for each service.
+    var ofNode: CheckDefinition {
+        var check = shared
+        check.isOfNode = aliasedService == nil
+        return check
+    }
+
     /// A copy for another service.
     fileprivate var shared: CheckDefinition {
         var copy = self

@@ -73,14 +73,19 @@ struct CatalogEntry: Sendable {
 
     // MARK: - Checks
 
-    var nodeChecks: [ServiceInstance.Check] {
-        [.serfHealth] + instance.checks.filter { $0.id == ServiceInstance.Check.nodeMaintenanceID }
+    /// The instance's copies of its node's checks, which agree with its status.
+    var nodeChecks: [ServiceInstance.Check] { [.serfHealth] + instance.checks.filter(isOfNode) }
+
+    /// Released versions have no checks in their node records.
+    private func isOfNode(_ check: ServiceInstance.Check) -> Bool {
+        check.id == ServiceInstance.Check.nodeMaintenanceID
+            || node.record.checks.contains { $0.id == check.id }
     }
 
     /// Clients derive an instance's health from its checks, so a status that no check explains
     /// gets a check of its own.
     var serviceChecks: [ServiceInstance.Check] {
-        var checks = instance.checks.filter { $0.id != ServiceInstance.Check.nodeMaintenanceID }
+        var checks = instance.checks.filter { !isOfNode($0) }
         let isInMaintenance = instance.checks.contains { $0.kind == "maintenance" }
         if instance.status == .maintenance, !isInMaintenance {
             checks.append(.serviceMaintenance(id, reason: ""))

@@ -61,10 +61,12 @@ struct CatalogIndex {
             let nodes = Set(old.nodes.keys).union(new.nodes.keys).filter {
                 old.nodes[$0] != new.nodes[$0]
             }
-            topics.formUnion([.registrations] + nodes.map { .node($0.lowercased()) })
+            topics.formUnion(nodes.map { .node($0.lowercased()) })
+            // A change of health reaches a service through its instances' copies of the checks.
             let relabelled = nodes.filter {
-                old.nodes[$0]?.metadata ?? [:] != new.nodes[$0]?.metadata ?? [:]
+                old.nodes[$0]?.withoutHealth != new.nodes[$0]?.withoutHealth
             }
+            if !relabelled.isEmpty { topics.insert(.registrations) }
             for instance in relabelled.isEmpty ? [] : new.all
             where relabelled.contains(instance.nodeName) {
                 topics.insert(.service(instance.service.lowercased()))

@@ -142,7 +142,9 @@ struct CatalogQuery: Hashable, Sendable {
         return list(
             nodes.lazy.flatMap { node -> [JSON] in
                 let entries = byNode[node.name] ?? []
-                let own = entries.first?.nodeChecks ?? [.serfHealth]
+                let recorded = [.serfHealth] + node.record.checks
+                let own =
+                    node.record.checks.isEmpty ? entries.first?.nodeChecks ?? recorded : recorded
                 return own.filter(isWanted).map { node.json($0) }
                     + entries.flatMap { entry in
                         entry.serviceChecks.filter(isWanted).map { node.json($0, of: entry) }
@@ -189,7 +191,7 @@ struct CatalogView: Sendable {
     }
 
     private var records: [String: NodeRecord] {
-        guard known.nodes[ownNode.name] != ownNode.record else { return known.nodes }
+        guard known.nodes[ownNode.name] == nil else { return known.nodes }
         return known.nodes.merging([ownNode.name: ownNode.record]) { $1 }
     }
 }

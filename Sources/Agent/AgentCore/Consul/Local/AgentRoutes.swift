@@ -34,7 +34,7 @@ struct AgentRoutes: Sendable {
             let members = view.nodes(with: view.entries()).map(Self.member)
             return HTTPReply(.array(members.filter { filter?.accepts($0) ?? true }))
         }
-        let entries = await localEntries()
+        let (node, entries) = await localState(view.ownNode)
         let example = CatalogEntry.example
         if let id {
             guard request["hash"] == nil else { throw .unsupported("blocking on a content hash") }
@@ -49,29 +49,28 @@ struct AgentRoutes: Sendable {
             return HTTPReply(CatalogEntry.byID(selected, \.serviceJSON))
         }
         let filter = try Filter(request, example: example.node.json(.serfHealth, of: example))
-        let reason = await services.registrations.nodeMaintenance
-        var checks = entries.flatMap { entry in
+        var checks = node.record.checks.map { ($0.id, node.json($0)) }
+        checks += entries.flatMap { entry in
             entry.serviceChecks.map { ($0.id, entry.node.json($0, of: entry)) }
         }
-        // Every service has a copy of the node's checks.
+        // An alias repeats the checks of its target.
         var seen: Set<String> = []
         checks.removeAll { !seen.insert($0.0).inserted }
-        if let check = reason.map(ServiceInstance.Check.nodeMaintenance) {
-            checks.insert((check.id, view.ownNode.json(check)), at: 0)
-        }
         return HTTPReply(.object(checks.filter { filter?.accepts($1) ?? true }))
     }
 
-    /// This node's entries. They are read from the health monitor, so that they are current during
-    /// an outage and have the latest output.
-    private func localEntries() async -> [CatalogEntry] {
-        await monitor.state.compactMap { _, health in
+    /// This node and its entries. They are read from the health monitor, so that they are current
+    /// during an outage and have the latest output.
+    private func localState(_ node: CatalogNode) async -> (CatalogNode, [CatalogEntry]) {
+        var node: CatalogNode = node
+        node.record.checks = await monitor.nodeChecks
+        let entries: [CatalogEntry] = await monitor.state.compactMap { _, health in
             guard var instance = health.instance(on: machine, at: .now) else { return nil }
-            for (index, check) in health.checks.enumerated() {
-                instance.checks[index].reason = check.last?.reason ?? check.reason
-            }
-            return CatalogEntry(instance, nodes: [:], datacenter: machine.datacenter)
+            instance.checks = health.latestResults
+            return CatalogEntry(
+                instance, nodes: [node.name: node.record], datacenter: machine.datacenter)
         }
+        return (node, entries)
     }
 
     private static func describe(_ node: CatalogNode) -> JSON {

@@ -44,13 +44,13 @@ actor LocalServices {
 
     /// Applies a change durably, or not at all.
     ///
-    /// - Parameter edit: also receives all current services.
+    /// - Parameter edit: also receives all current services, followed by the node.
     func change(
         _ edit: @Sendable (inout Registrations, [ServiceDefinition]) throws(ConsulError) -> Void
     ) async throws(ConsulError) {
         var next = registrations
         next.registeredChecks = []
-        try edit(&next, all)
+        try edit(&next, all + [registrations.node(with: nodeChecks)])
         let records = next.records
         if records.elementsEqual(registrations.records, by: ==) {
             await lastUpdate?.value
@@ -67,9 +67,10 @@ actor LocalServices {
     }
 
     private func updateMonitor() async {
+        let node: ServiceDefinition = registrations.node(with: nodeChecks)
         let update = Task { [lastUpdate, monitor, all, coverage] in
             await lastUpdate?.value
-            await monitor.watch(all, coverage)
+            await monitor.watch(all, coverage, node: node)
         }
         lastUpdate = update
         await update.value

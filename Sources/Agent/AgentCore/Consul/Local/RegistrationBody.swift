@@ -172,21 +172,20 @@ struct RegistrationBody {
         guard let defaultID = name ?? id else {
             throw ConsulError(.badRequest, "Missing check name")
         }
-        guard let service = try body.takeText("serviceid") else {
-            throw .unsupported("checks of the node; set ServiceID")
-        }
-        return try body.check(of: service, defaultID: defaultID)
+        return try body.check(of: body.takeText("serviceid") ?? "", defaultID: defaultID)
     }
 
     /// A permanently critical stand-in for a saved check that is invalid. Without it, the service
     /// would count as healthy.
     static func placeholder(forCheck bytes: [UInt8]) -> Registrations.Check? {
-        guard var body = try? RegistrationBody(bytes), let id = try? body.takeText("id"),
-            let service = try? body.takeText("serviceid")
+        guard var body = try? RegistrationBody(bytes), let id = try? body.takeText("id")
         else { return nil }
+        let service: String = (try? body.takeText("serviceid")) ?? ""
         let definition = CheckDefinition(
             id: id, name: id, probe: .unusable("the saved check is invalid; register it again"))
-        return Registrations.Check(service: service, definition: definition, source: bytes)
+        return Registrations.Check(
+            service: service, definition: service.isEmpty ? definition.ofNode : definition,
+            source: bytes)
     }
 
     private mutating func check(
@@ -206,7 +205,7 @@ struct RegistrationBody {
             set(name, UInt64(text) == nil ? text : text + "ns")
         }
         set("ID", id)
-        let definition = try decode("check") {
+        var definition = try decode("check") {
             try CheckDefinition(&$0, of: ServiceDefinition(name: service, id: service), number: 1)
         }
         switch definition.probe {
@@ -220,6 +219,11 @@ struct RegistrationBody {
         case .report: break
         }
         set("ServiceID", service)
+        if service.isEmpty {
+            // As in Consul, a check of the node deregisters nothing.
+            definition.deregisterAfter = nil
+            definition = definition.ofNode
+        }
         return Registrations.Check(service: service, definition: definition, source: source)
     }
 

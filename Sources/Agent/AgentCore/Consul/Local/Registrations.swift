@@ -11,8 +11,9 @@ struct Registrations: Sendable {
         let source: [UInt8]
     }
 
-    /// A check of a registered service, or of one that a file defines.
+    /// A check of a registered service, of one that a file defines, or of the node.
     struct Check: Sendable {
+        /// Empty for a check of the node.
         let service: String
         let definition: CheckDefinition
         let source: [UInt8]
@@ -50,7 +51,7 @@ struct Registrations: Sendable {
         return (kept + registered).map { service in
             var service = service
             let id = service.consulID
-            let own = added[id]?.map(\.definition) ?? []
+            let own = ((added[id] ?? []) + (added[""] ?? [])).map(\.definition)
             service.checks = service.checks.filter { !own.map(\.id).contains($0.id) } + own
             service.maintenanceChecks = [
                 nodeMaintenance.map { .nodeMaintenance(reason: $0) },
@@ -58,6 +59,15 @@ struct Registrations: Sendable {
             ].compactMap { $0 }
             return service
         }
+    }
+
+    /// The node's checks and maintenance mode, as a service without a name.
+    func node(with defined: [CheckDefinition]) -> ServiceDefinition {
+        var node = ServiceDefinition(name: "", id: "")
+        let own: [CheckDefinition] = checks.filter(\.service.isEmpty).map(\.definition)
+        node.checks = defined.filter { $0.isOfNode && !own.map(\.id).contains($0.id) } + own
+        node.maintenanceChecks = nodeMaintenance.map { [.nodeMaintenance(reason: $0)] } ?? []
+        return node
     }
 
     // MARK: - Changes
@@ -97,7 +107,7 @@ struct Registrations: Sendable {
         else {
             throw ConsulError(
                 .badRequest,
-                "a service can have at most \(ServiceDefinition.maxChecks) checks of "
+                "a service or node can have at most \(ServiceDefinition.maxChecks) checks of "
                     + "\(RegistrationBody.maxBytes) bytes in total; deregister some")
         }
     }
