@@ -50,6 +50,23 @@ struct CatalogIndexTests {
         #expect(index[.service("db")] == 20 && index[.service("web")] == 8)
     }
 
+    @Test("a node's record is retained after a restore, and its health is no registration")
+    mutating func nodes() {
+        var record = NodeRecord(address: "10.0.0.1", metadata: ["rack": "1"])
+        record.checks = [.init(name: "disk", status: .passing)]
+        func stored(_ record: NodeRecord, at revision: Int64) -> Etcd.KeyValue {
+            pair("/services/.node:a", String(decoding: record.bytes, as: UTF8.self), at: revision)
+        }
+        step { $0.update(with: .state([stored(record, at: 2)], revision: 5)) }
+        record.checks[0].status = .critical
+        step { $0.update(with: change(stored(record, at: 6))) }
+        #expect(index[.node("a")] == 6 && index[.registrations] == 5)
+        step { $0.update(with: .state([], revision: 3)) }
+        #expect(known.nodes == ["a": record])
+        step { $0.endRecovery() }
+        #expect(known.nodes.isEmpty)
+    }
+
     @Test(
         "known instances are retained after a restore until the recovery ends",
         arguments: [3, 2_000_000_000])

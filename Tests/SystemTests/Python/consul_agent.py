@@ -118,7 +118,8 @@ def outages(martlet):
     """Unknown is never empty, and registrations survive everything."""
     backup = martlet.directory / "backup"
     martlet.kvctl("snapshot", "save", backup)
-    a, b = (martlet.start_agent(node, "--consul-api", "--ttl", "10m") for node in "ab")
+    flags = "--consul-api", "--ttl", "10m", "--labels", "rack=1"
+    a, b = (martlet.start_agent(node, *flags) for node in "ab")
     b.register(Name="web", Port=80, Check={"TTL": "10m"})
     b.put("agent/check/pass/service:web")
     b.register(Name="db")
@@ -126,7 +127,7 @@ def outages(martlet):
     assert wait_for(lambda: instances(a) == [("b", "web", 80)] and a.get("health/checks/db").json)
     before = b.get("agent/checks").json
     martlet.stop("b")
-    martlet.start_agent("b", "--consul-api", "--ttl", "10m")
+    martlet.start_agent("b", *flags)
     assert wait_for(lambda: b.get("agent/checks").json == before)
     assert (martlet.directory / "b/state/registrations").stat().st_mode & 0o777 == 0o600
     assert instances(a) == [("b", "web", 80)]
@@ -137,6 +138,11 @@ def outages(martlet):
     martlet.start_agent("a", "--consul-api")
     cached = a.get("health/service/web")
     assert cached.json == known.json and cached.headers["X-Consul-KnownLeader"] == "false"
+    stale = a.get("health/service/web?stale&node-meta=rack:1")
+    assert stale.json == known.json and known.headers["X-Consul-LastContact"] == "0"
+    assert 0 < int(cached.headers["X-Consul-LastContact"]) <= int(stale.headers["X-Consul-LastContact"])
+    for query in "node-meta=rack:2", "tag=new", "filter=Service.Port==81":
+        assert a.get("health/service/web?" + query).status == 500, query
     assert a.get("health/service/other").status == a.get("kv/a").status == 500
     assert a.get("/services/other").status == a.get("/prometheus/other").status == 503
     c = martlet.start_agent("c", "--consul-api", healthy=False)

@@ -1,5 +1,6 @@
 import EtcdMessages
 import FileAccess
+import FoundationEssentials
 import KVClient
 import KVDiscovery
 import Logging
@@ -18,6 +19,7 @@ actor InstanceFollower {
     private let settings: AgentSettings
     private let log: Logger
     private let cache: InstanceCache
+    private let nodeCache: LocalCacheFile
     /// The revision and the cluster of the cached instances, which reveal a restore across a
     /// restart.
     private let revisionPath: String
@@ -35,6 +37,7 @@ actor InstanceFollower {
         self.log = log
         cache = InstanceCache(
             path: settings.stateDirectory + "/instances", keys: settings.instances)
+        nodeCache = LocalCacheFile(path: settings.stateDirectory + "/nodes", isPrivate: false)
         revisionPath = settings.stateDirectory + "/instances-revision"
         clusterPath = settings.stateDirectory + "/instances-cluster"
         known = KnownInstances(keys: settings.instances)
@@ -109,9 +112,15 @@ actor InstanceFollower {
         func text(_ path: String) -> String {
             String(decoding: (try? FileBytes.read(path, maxBytes: 32)) ?? [], as: UTF8.self)
         }
+        var nodes: [String: NodeRecord] = [:]
+        for (name, payload) in nodeCache.read() ?? [] { nodes[name] = NodeRecord(payload) }
+        let attributes = try? FileManager.default.attributesOfItem(
+            atPath: settings.stateDirectory + "/instances")
+        let written: Date = attributes?[.modificationDate] as? Date ?? Date()
         known.load(
-            cached: instances, revision: Int64(text(revisionPath)) ?? 0,
-            of: UInt64(text(clusterPath), radix: 16))
+            cached: instances, nodes: nodes, revision: Int64(text(revisionPath)) ?? 0,
+            of: UInt64(text(clusterPath), radix: 16),
+            age: .seconds(max(Date().timeIntervalSince(written), 0)))
     }
 
     private func scheduleCacheWrite() {
@@ -127,6 +136,7 @@ actor InstanceFollower {
         pendingCacheWrite?.cancel()
         pendingCacheWrite = nil
         guard (try? cache.write(known.all)) != nil else { return }
+        try? nodeCache.write(known.nodes.sorted { $0.key < $1.key }.map { ($0, $1.bytes) })
         try? AtomicFile.write(Array("\(known.revision)".utf8), to: revisionPath, isSynced: false)
         let cluster: String = known.clusterID.map { String($0, radix: 16) } ?? ""
         try? AtomicFile.write(Array(cluster.utf8), to: clusterPath, isSynced: false)

@@ -27,10 +27,14 @@ struct KnownInstances: Sendable {
     private(set) var keyCount: Int64 = 0
     /// Why the view may be stale; nil while the watch runs.
     private(set) var interruption: KVClientError?
+    /// When the view was last known to be current; nil while the watch runs.
+    private(set) var lastContact: ContinuousClock.Instant?
     /// True after a restore of the store, until other agents have had time to register again.
     private(set) var isRecovering: Bool = false
     /// Instances that a restore removed, which stay visible during the recovery.
     private var retained: [ServiceDefinition.QualifiedID: ServiceInstance] = [:]
+    /// The nodes whose records are retained likewise.
+    private var retainedNodes: Set<String> = []
 
     init(keys: InstanceKeys) { directory = ServiceDirectory(keys: keys) }
 
@@ -55,9 +59,12 @@ struct KnownInstances: Sendable {
         return revision > 0 && (next < revision || next - revision >= Self.restoreRevisionGap)
     }
 
+    /// - Parameter age: the time since the cache was written.
     mutating func load(
-        cached instances: [ServiceInstance], revision: Int64, of cluster: UInt64? = nil
+        cached instances: [ServiceInstance], nodes: [String: NodeRecord] = [:], revision: Int64,
+        of cluster: UInt64? = nil, age: Duration = .zero
     ) {
+        (self.nodes, lastContact) = (nodes, .now - age)
         clusterID = cluster
         directory = ServiceDirectory(instances, keys: directory.keys)
         self.revision = revision
@@ -70,10 +77,10 @@ struct KnownInstances: Sendable {
     mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<String> {
         switch update {
         case .interrupted(let error):
-            interruption = error
+            (interruption, lastContact) = (error, lastContact ?? .now)
             return []
         case .resumed:
-            interruption = nil
+            (interruption, lastContact) = (nil, nil)
             return []
         case .state(let pairs, let revision): return replace(pairs, at: revision, of: cluster)
         case .changes(let events, _): return apply(events)
@@ -82,7 +89,8 @@ struct KnownInstances: Sendable {
 
     /// Drops the retained instances that have not been registered again.
     mutating func endRecovery() -> Set<String> {
-        defer { (isRecovering, retained) = (false, [:]) }
+        defer { (isRecovering, retained, retainedNodes) = (false, [:], []) }
+        for name in retainedNodes { nodes[name] = nil }
         return simulate(.delete, retained.values)
     }
 
@@ -91,13 +99,14 @@ struct KnownInstances: Sendable {
     {
         let before = directory
         if isRestore(revision: next, of: cluster) {
-            isRecovering = true
+            (isRecovering, retainedNodes) = (true, Set(nodes.keys))
             for instance in all {
                 retained[.init(service: instance.service, id: instance.id)] = instance
             }
         }
         (source, revision, keyCount, interruption) = (.store, next, Int64(pairs.count), nil)
-        (clusterID, nodes) = (cluster, [:])
+        (clusterID, lastContact) = (cluster, nil)
+        nodes = nodes.filter { retainedNodes.contains($0.key) }
         for pair in pairs {
             noteNode(pair, isPresent: true)
             _ = release(pair.keyText)
@@ -131,6 +140,7 @@ struct KnownInstances: Sendable {
 
     private mutating func noteNode(_ pair: Etcd.KeyValue, isPresent: Bool) {
         guard let name = NodeRecord.name(inKey: pair.keyText, directory.keys) else { return }
+        retainedNodes.remove(name)
         nodes[name] = isPresent ? NodeRecord(Array(pair.value)) : nil
     }
 

@@ -67,9 +67,13 @@ struct CatalogQuery: Hashable, Sendable {
         }
     }
 
-    /// Whether the response would imply that the named service or node does not exist.
-    func findsNothing(in view: CatalogView) -> Bool {
-        switch topic {
+    /// Whether a response would imply that the named service or node does not exist, or that
+    /// nothing matches the query's filters.
+    func findsNothing(in view: CatalogView, body: some Collection<UInt8>) -> Bool {
+        let isFiltered = !tags.isEmpty || !nodeMetadata.isEmpty || isPassingOnly || filter != nil
+        let isEmpty = ["[]", "{}"].contains { body.elementsEqual($0.utf8) }
+        if isEmpty, isFiltered || route == .services { return true }
+        return switch topic {
         case .service: view.known.directory.instances(matching: name).isEmpty
         case .node: !view.nodes(with: view.entries()).contains { $0.name.lowercased() == name }
         case .registrations, .everything: false

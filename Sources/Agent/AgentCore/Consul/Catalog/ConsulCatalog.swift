@@ -65,17 +65,29 @@ actor ConsulCatalog {
         while view.known.source != .nothing, index[query.topic] <= after, options.mayWait {
             await signals.next(query.topic).wait(until: options.deadline)
         }
-        return HTTPReply(body: try body(for: query)).indexed(
+        var response = HTTPReply(body: try body(for: query)).indexed(
             max(index[query.topic], isVerified ? after : 0),
             hasLeader: view.known.interruption == nil)
+        if let contact = view.known.lastContact {
+            let milliseconds = Int64((ContinuousClock.now - contact) / .milliseconds(1))
+            response.headers.replaceOrAdd(name: "X-Consul-LastContact", value: "\(milliseconds)")
+        }
+        return response
     }
 
-    /// An empty result would make clients drop their servers, so an incomplete view is an error.
+    /// An empty result would make clients drop their servers, so it is an error unless the view is
+    /// complete.
     private func body(for query: CatalogQuery) throws(ConsulError) -> ByteBuffer {
-        let known = view.known
-        guard known.isComplete || known.source != .nothing && !query.findsNothing(in: view) else {
-            throw ConsulError(.internalServerError, known.incompleteReason)
-        }
+        let (known, body) = (view.known, encoded(query))
+        guard
+            known.isComplete
+                || known.source != .nothing
+                    && !query.findsNothing(in: view, body: body.readableBytesView)
+        else { throw ConsulError(.internalServerError, known.incompleteReason) }
+        return body
+    }
+
+    private func encoded(_ query: CatalogQuery) -> ByteBuffer {
         if let body = bodies[query.topic]?[query] { return body }
         let body = ByteBuffer(bytes: query.body(in: view))
         if cachedBytes + Self.cost(body) > Self.maxCachedBytes { (bodies, cachedBytes) = ([:], 0) }
