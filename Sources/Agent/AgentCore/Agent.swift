@@ -140,7 +140,8 @@ package actor Agent {
         while await sources.templateFiles.all == nil, .now < deadline {
             try? await Task.sleep(for: Self.pollInterval)
         }
-        let trial = OneShotRenderer(client, settings.instances, on: settings.machine)
+        let trial = OneShotRenderer(
+            client, settings.instances, on: settings.machine, labels: settings.labels)
         var outcomes: [(TemplateDefinition, Result<[UInt8], any Error>)] = []
         for definition in await sources.templateFiles.all ?? [] {
             do {
@@ -180,9 +181,9 @@ package actor Agent {
         // Templates are not updated: the rendered files may be newer than the cache.
         case .cache: await proxies.instancesChanged(known.directory)
         case .store:
+            await templates.instancesChanged(known, changed: changed)
             guard !hasStoredInstances || !changed.isEmpty else { return }
             hasStoredInstances = true
-            await templates.instancesChanged(known.directory, changed: changed)
             await proxies.instancesChanged(known.directory)
         }
     }

@@ -23,8 +23,11 @@ import Testing
         configure(&definition)
         var machine = ServiceDefinition.Machine(node: "n1", address: "10.0.0.1")
         machine.datacenter = "eu"
+        let catalog = TemplateCatalog(
+            directory: ServiceDirectory(instances),
+            nodes: ["n2": NodeRecord(address: "10.0.0.2", metadata: ["rack": "r1"])])
         let view = TemplateView(
-            definition, keys, ServiceDirectory(instances), HostAddresses(), on: machine)
+            definition, keys, catalog, HostAddresses(), on: machine)
         return switch LoadedTemplate(definition).render(view, revealsValues: true) {
         case .complete(let bytes, _): String(decoding: bytes, as: UTF8.self)
         case .waiting: "waiting"
@@ -85,6 +88,9 @@ import Testing
             {{(index .Checks 0).CheckID}}{{end}} {{datacenters}}
             """
         #expect(render(template, KeyCache(), [instance]) == "r 10.0.9.9 10.0.0.2 service:r [eu]")
+        let metadata = #"{{range service "redis"}}{{.NodeMeta.rack}}{{end}}"#
+        #expect(render(metadata, KeyCache(), [instance]) == "r1")
+        #expect(render("{{range nodes}}{{.Node}} {{.Meta.rack}}{{end}}") == "n2 r1")
         #expect(TemplateDependency.service("redis").isAffected(["Redis"] as Set<String>))
     }
 

@@ -143,9 +143,17 @@ struct AgentTests {
             - {source: a.ctmpl, destination: ../kept}
             - {source: a.ctmpl, destination: ../emptied, allow_empty: true}
             """, to: "templates/a.yaml")
-        try harness.start()
+        try harness.write(
+            """
+            template {
+              contents = "{{range service \\"web\\"}}{{.NodeMeta.rack}}{{end}}."
+              destination = "../consul"
+            }
+            """, to: "templates/b.hcl")
+        try harness.start("--labels", "rack=1")
         try await eventually("\(harness.log)") {
             harness.read("kept") == "ab\n" && harness.read("emptied") == "ab\n"
+                && harness.read("consul") == "11."
         }
         let lease = try #require(try await harness.store.get("/services/web/a")).lease
         _ = try await harness.store.leaseRevoke(lease)
@@ -155,7 +163,7 @@ struct AgentTests {
         }
         try harness.write("services: []", to: "services/web.yaml")
         try await eventually("no instance is left: \(harness.log)") {
-            try harness.read("emptied") == "\n"
+            try harness.read("emptied") == "\n" && harness.read("consul") == "."
                 && harness.get("/status?text").contains("no instance of web is healthy")
         }
         // The instances are removed one by one, and the file can be rendered in between.

@@ -30,6 +30,7 @@ actor InstanceFollower {
     private let updates: Wakeups = Wakeups()
     private var pendingCacheWrite: Task<Void, Never>?
     private var recovery: Task<Void, Never>?
+    private var settling: Task<Void, Never>?
 
     init(_ client: KVClient, _ settings: AgentSettings, log: Logger) {
         self.client = client
@@ -61,6 +62,7 @@ actor InstanceFollower {
         }
         await following
         recovery?.cancel()
+        settling?.cancel()
         if pendingCacheWrite != nil { writeCache() }
     }
 
@@ -90,13 +92,28 @@ actor InstanceFollower {
             }
             let (earlierFaults, earlier) = (errors, (known.revision, known.clusterID))
             report(known.update(with: notice, of: cluster))
+            if case .changes = notice {} else { scheduleEndOfOutage() }
             for fault in errors where !earlierFaults.contains(fault) { log.error("\(fault)") }
             if (known.revision, known.clusterID) != earlier { scheduleCacheWrite() }
         }
     }
 
+    private var recoverySeconds: Int64 { max(settings.ttlSeconds, Self.shortestRecoverySeconds) }
+
+    /// A lease can expire one TTL after the store is back, and its agent then needs time too.
+    private func scheduleEndOfOutage() {
+        settling?.cancel()
+        guard known.isAfterOutage, known.interruption == nil else { return }
+        settling = Task {
+            try? await Task.sleep(for: .seconds(2 * recoverySeconds))
+            guard !Task.isCancelled else { return }
+            known.isAfterOutage = false
+            report([])
+        }
+    }
+
     private func beginRecovery() {
-        let seconds = max(settings.ttlSeconds, Self.shortestRecoverySeconds)
+        let seconds = recoverySeconds
         log.warning("the store was restored; known instances are kept for \(seconds)s")
         recovery?.cancel()
         recovery = Task {

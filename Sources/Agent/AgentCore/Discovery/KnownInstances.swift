@@ -31,6 +31,9 @@ struct KnownInstances: Sendable {
     private(set) var lastContact: ContinuousClock.Instant?
     /// True after a restore of the store, until other agents have had time to register again.
     private(set) var isRecovering: Bool = false
+    /// True from an outage or a restore until the leases that it endangered have had time to expire,
+    /// and their agents to register again.
+    var isAfterOutage: Bool = false
     /// Instances that a restore removed, which stay visible during the recovery.
     private var retained: [ServiceDefinition.QualifiedID: ServiceInstance] = [:]
     /// The nodes whose records are retained likewise.
@@ -77,6 +80,7 @@ struct KnownInstances: Sendable {
     mutating func update(with update: RangeUpdate, of cluster: UInt64? = nil) -> Set<String> {
         switch update {
         case .interrupted(let error):
+            isAfterOutage = true
             (interruption, lastContact) = (error, lastContact ?? .now)
             return []
         case .resumed:
@@ -99,7 +103,7 @@ struct KnownInstances: Sendable {
     {
         let before = directory
         if isRestore(revision: next, of: cluster) {
-            (isRecovering, retainedNodes) = (true, Set(nodes.keys))
+            (isRecovering, isAfterOutage, retainedNodes) = (true, true, Set(nodes.keys))
             for instance in all {
                 retained[.init(service: instance.service, id: instance.id)] = instance
             }

@@ -14,10 +14,13 @@ package struct OneShotRenderer: Sendable {
     private let client: KVClient
     private let instances: InstanceKeys
     private let machine: ServiceDefinition.Machine
+    private let labels: [String: String]
 
     package init(
-        _ client: KVClient, _ instances: InstanceKeys, on machine: ServiceDefinition.Machine
+        _ client: KVClient, _ instances: InstanceKeys, on machine: ServiceDefinition.Machine,
+        labels: [String: String] = [:]
     ) {
+        self.labels = labels
         self.client = client
         self.instances = instances
         self.machine = machine
@@ -44,9 +47,10 @@ package struct OneShotRenderer: Sendable {
                     denial = error
                 }
             }
-            var directory = ServiceDirectory(keys: instances)
-            _ = directory.take(try await state(of: Array(instances.prefix.utf8)))
-            let view = TemplateView(text.effectiveDefinition, keys, directory, hosts, on: machine)
+            var services = KnownInstances(keys: instances)
+            _ = services.update(with: try await state(of: Array(instances.prefix.utf8)))
+            let catalog = TemplateCatalog(services, on: machine, labels: labels)
+            let view = TemplateView(text.effectiveDefinition, keys, catalog, hosts, on: machine)
             switch text.render(view, revealsValues: true) {
             case .complete(let contents, _): return contents
             case .failed(let fault): throw Failure(description: "\(fault)")

@@ -65,8 +65,8 @@ package struct TemplateDefinition: Definition {
     package var keepsBackup = false
     /// Whether the file is overwritten instead of replaced, which a bind-mounted file requires.
     package var isWrittenInPlace = false
-    /// Whether the file is rendered even when a service loses its last healthy instance.
-    package var allowsEmptyServices = false
+    /// When the file keeps the instances of a service that has lost its last healthy one.
+    package var keepsLastInstances = EmptyServiceGuard.Policy.always
     /// The debounce period: how long the data must be unchanged before the file is rendered.
     package var quietTime = Duration.zero
     /// The maximum delay that debouncing may add.

@@ -28,6 +28,14 @@ enum TemplateDependency: Hashable, Sendable {
         }
     }
 
+    /// Whether the data includes nodes.
+    var readsNodes: Bool {
+        switch self {
+        case .service, .allServices: true
+        case .key, .prefix, .file, .host: false
+        }
+    }
+
     /// The key prefix to watch; nil if the dependency is not on keys.
     ///
     /// For a single key it is the parent prefix: templates that read one key usually read its

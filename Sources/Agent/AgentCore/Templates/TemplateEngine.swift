@@ -1,5 +1,4 @@
 import KVClient
-import KVDiscovery
 import KVRollouts
 import Logging
 import TemplateFunctions
@@ -27,8 +26,9 @@ package actor TemplateEngine {
         var definition: TemplateDefinition
         var template: LoadedTemplate
         var dependencies: Set<TemplateDependency> = []
-        /// The services that had an instance in service at the last rendering.
-        var served: Set<String> = []
+        var emptyServices = EmptyServiceGuard()
+        /// The services whose earlier instances the file has.
+        var retained: [String] = []
         var problem: Problem? {
             didSet { if problem != oldValue { problemCount += 1 } }
         }
@@ -54,7 +54,9 @@ package actor TemplateEngine {
     private let log: Logger
     private var templates: [String: Watched] = [:]
     private var keys = KeyCache()
-    private var directory: ServiceDirectory?
+    private var catalog: TemplateCatalog?
+    private var isAfterOutage: Bool = false
+    private let labels: [String: String]
     private var followers: [[UInt8]: Task<Void, Never>] = [:]
     private var deployers: [TemplateDefinition.Action?: (FileDeployer, Task<Void, Never>)] = [:]
     private let wakeups = Wakeups()
@@ -74,6 +76,7 @@ package actor TemplateEngine {
         stateDirectory: String, log: Logger
     ) {
         subscriber = Subscriber(name: machine.node, labels: labels)
+        self.labels = labels
         self.client = client
         self.machine = machine
         self.stateDirectory = stateDirectory
@@ -111,13 +114,18 @@ package actor TemplateEngine {
         }
     }
 
-    /// Updates the service directory, and schedules the templates that depend on the changed
-    /// services.
-    package func instancesChanged(_ directory: ServiceDirectory, changed: Set<String>) {
-        let isFirst = self.directory == nil
-        self.directory = directory
+    /// Updates the catalog, and schedules the templates that depend on what has changed.
+    func instancesChanged(_ known: KnownInstances, changed: Set<String>) {
+        let next = TemplateCatalog(known, on: machine, labels: labels)
+        let (isFirst, hasOtherNodes) = (catalog == nil, catalog?.nodes != next.nodes)
+        let hasSettled: Bool = isAfterOutage && !known.isAfterOutage
+        (catalog, isAfterOutage) = (next, known.isAfterOutage)
         for (path, watched) in templates
-        where isFirst || watched.dependencies.contains(where: { $0.isAffected(changed) }) {
+        where isFirst || hasSettled && !watched.retained.isEmpty
+            || watched.dependencies.contains(where: {
+                $0.isAffected(changed) || hasOtherNodes && $0.readsNodes
+            })
+        {
             markDirty(path)
         }
     }
@@ -192,8 +200,12 @@ package actor TemplateEngine {
         templates[path]?.dirtySince = nil
         templates[path]?.isRendering = true
         defer { templates[path]?.isRendering = false }
+        let catalog: TemplateCatalog? = catalog.map {
+            watched.emptyServices.apply(
+                watched.definition.keepsLastInstances, to: $0, isAfterOutage: isAfterOutage)
+        }
         let view = TemplateView(
-            watched.template.effectiveDefinition, keys, directory, hosts, on: machine)
+            watched.template.effectiveDefinition, keys, catalog, hosts, on: machine)
         let outcome = watched.template.render(view)
         templates[path]?.dependencies = view.dependencies
         templates[path]?.template.track(view.dependencies)
@@ -208,19 +220,15 @@ package actor TemplateEngine {
             if watched.problem != trouble { log.error("\(fault)") }
             templates[path]?.problem = trouble
         case .complete(let contents, let files):
-            let served = servedServices(view.dependencies)
-            let lost = watched.served.subtracting(served)
-            guard lost.isEmpty || watched.definition.allowsEmptyServices else {
-                let names = lost.sorted().joined(separator: ", ")
-                let trouble = Problem.missingData(
-                    "no instance of \(names) is healthy; keeping the previous file")
-                if watched.problem != trouble {
-                    log.warning("\(trouble.text)", metadata: ["file": "\(path)"])
-                }
-                templates[path]?.problem = trouble
-                return
+            var retained: [String] = []
+            if let catalog {
+                retained =
+                    templates[path]?.emptyServices.record(view.dependencies, of: catalog) ?? []
             }
-            templates[path]?.served = served
+            if !retained.isEmpty, retained != watched.retained {
+                log.warning("\(Self.retentionText(retained))", metadata: ["file": "\(path)"])
+            }
+            templates[path]?.retained = retained
             templates[path]?.hasRendered = true
             templates[path]?.problem = nil
             await deployer(for: watched.definition).deploy(
@@ -232,13 +240,8 @@ package actor TemplateEngine {
         }
     }
 
-    private func servedServices(_ questions: Set<TemplateDependency>) -> Set<String> {
-        var served: Set<String> = []
-        for case .service(let name) in questions
-        where directory?.instances(matching: name).contains(where: \.status.isInService) == true {
-            served.insert(name)
-        }
-        return served
+    private static func retentionText(_ services: [String]) -> String {
+        "no instance of \(services.joined(separator: ", ")) is healthy; keeping the previous instances"
     }
 
     private func deployer(for definition: TemplateDefinition) -> FileDeployer {
@@ -371,11 +374,15 @@ package actor TemplateEngine {
                 switch condition {
                 case .waiting: text = "not rendered yet"
                 case .due: text = "installing a new file"
-                case .upToDate: text = "up to date"
+                case .upToDate:
+                    text =
+                        watched.retained.isEmpty
+                        ? "up to date" : Self.retentionText(watched.retained)
                 case .installed: text = "installed; waiting for the reload command"
                 case .failed(let reason): text = reason
                 }
-                status.append(Status(path: path, isUpToDate: condition == .upToDate, text: text))
+                let isUpToDate: Bool = condition == .upToDate && watched.retained.isEmpty
+                status.append(Status(path: path, isUpToDate: isUpToDate, text: text))
             }
             return status
         }

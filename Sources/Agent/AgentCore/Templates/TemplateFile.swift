@@ -56,6 +56,11 @@ package struct TemplateFile {
         }
     }
 
+    /// Whether consul-template can read the file, which it cannot in YAML or TOML.
+    private var isConsulTemplateFormat: Bool {
+        [".hcl", ".json", ".conf", ".cfg"].contains(where: path.hasSuffix)
+    }
+
     private mutating func readGlobalSettings(_ file: inout FileObject) throws(DefinitionError) {
         _ = file.discard(Self.ignoredSettings)
         for member in file.discard(["vault", "nomad"]) {
@@ -106,7 +111,9 @@ package struct TemplateFile {
         template.access = try access(&object)
         template.keepsBackup = try object.bool("backup") ?? false
         template.isWrittenInPlace = try object.bool("in_place") ?? false
-        template.allowsEmptyServices = try object.bool("allow_empty") ?? false
+        template.keepsLastInstances =
+            try object.bool("allow_empty").map { $0 ? .never : .always }
+            ?? (isConsulTemplateFormat ? .afterOutage : .always)
         if let wait = try TemplateDefaults.Wait(&object) { template.apply(wait) }
         // Directories are always created, and errors never stop the agent.
         for name in ["create_dest_dirs", "error_fatal"] { _ = object.take(name) }
@@ -167,9 +174,7 @@ package struct TemplateFile {
             template.dialect = .confd
         } else if case .file(let name) = template.source, name.hasSuffix(".tmpl") {
             // Users of both tools choose this extension.
-            let isConfd =
-                usesConfdNames
-                || ![".hcl", ".json", ".conf", ".cfg"].contains(where: path.hasSuffix)
+            let isConfd = usesConfdNames || !isConsulTemplateFormat
             template.dialect = isConfd ? .confd : .consulTemplate
             template.isDialectGuessed = true
         }

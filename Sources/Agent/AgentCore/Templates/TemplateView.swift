@@ -10,7 +10,7 @@ final class TemplateView: TemplateData {
 
     private let keys: KeyCache
     /// Nil until the instances have been read from the store.
-    private let directory: ServiceDirectory?
+    private let catalog: TemplateCatalog?
     private let machine: ServiceDefinition.Machine
     private let hosts: HostAddresses
     /// The prefix that is prepended to the template's keys.
@@ -24,12 +24,12 @@ final class TemplateView: TemplateData {
     private(set) var redactor = ValueRedactor()
 
     init(
-        _ definition: TemplateDefinition, _ keys: KeyCache, _ directory: ServiceDirectory?,
+        _ definition: TemplateDefinition, _ keys: KeyCache, _ catalog: TemplateCatalog?,
         _ hosts: HostAddresses, on machine: ServiceDefinition.Machine
     ) {
         self.hosts = hosts
         self.keys = keys
-        self.directory = directory
+        self.catalog = catalog
         self.machine = machine
         scope = KeyScope(definition.keys)
         normalizesKeys = definition.dialect == .confd
@@ -134,35 +134,26 @@ final class TemplateView: TemplateData {
 
     func services() -> LookupResult<[ServiceSummary]> {
         dependencies.insert(.allServices)
-        guard let directory else { return .notYet }
+        guard let catalog else { return .notYet }
         return .known(
-            directory.names.map { name in
-                let tags = Set(directory.instances(of: name).flatMap(\.tags))
+            catalog.names.map { name in
+                let tags = Set(catalog.instances(of: name).flatMap(\.tags))
                 return ServiceSummary(name: name, tags: tags.sorted())
             })
     }
 
     func instances(of service: String) -> LookupResult<[TemplateFunctions.ServiceInstance]> {
         dependencies.insert(.service(service))
-        guard let directory else { return .notYet }
+        guard let catalog else { return .notYet }
         return .known(
-            directory.instances(matching: service).map { TemplateFunctions.ServiceInstance($0) })
+            catalog.instances(matching: service).map {
+                TemplateFunctions.ServiceInstance($0, on: catalog.node(of: $0))
+            })
     }
 
     func nodes() -> LookupResult<[ServiceNode]> {
         dependencies.insert(.allServices)
-        guard let directory else { return .notYet }
-        var nodes: [String: ServiceNode] = [:]
-        for name in directory.names {
-            for instance in directory.instances(of: name) {
-                let node = ServiceNode(instance)
-                // Only some writers record the node's own address.
-                if nodes[node.name] == nil || !instance.nodeAddress.isEmpty {
-                    nodes[node.name] = node
-                }
-            }
-        }
-        return .known(nodes.values.sorted { $0.name < $1.name })
+        return catalog.map { .known($0.allNodes) } ?? .notYet
     }
 
     var ownNode: String { machine.node }
@@ -206,22 +197,14 @@ final class TemplateView: TemplateData {
     func interfaces() -> LookupResult<[InterfaceAddress]> { .known(NetworkInterfaces.addresses) }
 }
 
-extension ServiceNode {
-    fileprivate init(_ instance: KVDiscovery.ServiceInstance) {
-        self.init(
-            name: instance.node.isEmpty ? instance.host : instance.node,
-            address: instance.nodeAddress.isEmpty ? instance.host : instance.nodeAddress)
-    }
-}
-
 extension TemplateFunctions.ServiceInstance {
-    fileprivate init(_ instance: KVDiscovery.ServiceInstance) {
+    fileprivate init(_ instance: KVDiscovery.ServiceInstance, on node: ServiceNode) {
         // A file's service without an ID keeps the node name. Templates written for released
         // versions use it as a unique server name, which the service name is not.
         let keepsID = instance.localID.isEmpty || instance.id == instance.node
         self.init(
             service: instance.service, id: keepsID ? instance.id : instance.localID,
-            node: ServiceNode(instance), address: instance.usesNodeAddress ? "" : instance.host,
+            node: node, address: instance.usesNodeAddress ? "" : instance.host,
             port: instance.port, tags: instance.tags, status: Status(instance.status),
             metadata: instance.metadata,
             taggedAddresses: instance.taggedAddresses.mapValues {

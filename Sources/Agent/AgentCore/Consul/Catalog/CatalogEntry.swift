@@ -16,11 +16,13 @@ struct CatalogNode: Sendable {
         }
     }
 
+    var taggedAddresses: [String: String] { ["lan": record.address, "wan": record.address] }
+
     func fields(metadataName: String = "Meta") -> [(String, JSON)] {
         [
             ("ID", .string(id)), ("Node", .string(name)), ("Address", .string(record.address)),
             ("Datacenter", .string(datacenter)),
-            ("TaggedAddresses", .strings(["lan": record.address, "wan": record.address])),
+            ("TaggedAddresses", .strings(taggedAddresses)),
             (metadataName, .strings(record.metadata)),
         ]
     }
