@@ -76,6 +76,35 @@ import Testing
         #expect(output == "dir 2 [blog shop sites] [1 2]")
     }
 
+    @Test(
+        "confd sees the keys of its Consul backend, unless the same path has a leading slash",
+        arguments: [
+            (#"{{getv "/app/a"}} {{exists "/app/x"}} {{getvs "/app/*"}}"#, "", "1 false [1 2]"),
+            (#"{{getv "/a"}} {{getvs "/*"}}"#, "/app", "1 [1 2]"),
+            (#"{{getv "/db/a"}} {{getvs "/db/*"}}"#, "", "rooted [rooted]"),
+        ])
+    func confdWithoutSlash(template: String, prefix: String, expected: String) {
+        let keys = store(["app/a": "1", "app/b": "2", "/db/a": "rooted", "db/a": "3", "db/b": "4"])
+        #expect(render(template, keys) { ($0.dialect, $0.prefix) = (.confd, prefix) } == expected)
+    }
+
+    @Test("confd's lookup without a leading slash covers the root, and needs one permission only")
+    func confdWithoutSlashLimits() {
+        let all = store(["/services/web/1": "", "app/a": "1", "martlet/a": "2"])
+        #expect(render(#"{{getvs "/*/a"}}"#, all) { $0.dialect = .confd } == "[1]")
+        let denial = RangeUpdate.interrupted(KVClientError(.refused(.permissionDenied), cause: ""))
+        for (readable, denied, values, expected) in [
+            ("/app/", "app/", [:], "none []"), ("app/", "/app/", ["app/a": "1"], "1 [1]"),
+            ("app/", "/app/", [:], "waiting"),
+        ] as [(String, String, [String: String], String)] {
+            var keys = KeyCache()
+            _ = keys.apply(state(values), of: Array(readable.utf8))
+            _ = keys.apply(denial, of: Array(denied.utf8))
+            let template = #"{{getv "/app/a" "none"}} {{getvs "/app/*"}}"#
+            #expect(render(template, keys) { $0.dialect = .confd } == expected)
+        }
+    }
+
     @Test("services match in any case, and have consul-template's fields")
     func services() {
         var instance = ServiceInstance(service: "Redis", id: "r@n2", host: "10.0.9.9", port: 80)

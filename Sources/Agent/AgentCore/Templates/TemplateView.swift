@@ -50,14 +50,22 @@ final class TemplateView: TemplateData {
     func pair(under key: [UInt8]) -> LookupResult<StoredPair?> {
         guard scope.contains(key) else { return .known(nil) }
         let response = pair(at: base + key, shownAs: key)
-        guard normalizesKeys, !key.isEmpty, case .known(nil) = response else { return response }
+        guard normalizesKeys, !key.isEmpty else { return response }
+        guard isMissing(response, at: base + key) else { return response }
         var doubledSlash = base + key
         doubledSlash.insert(Self.slash, at: doubledSlash.lastIndex(of: Self.slash) ?? 0)
-        for spelling in [base + key + [Self.slash], doubledSlash] {
-            let response = pair(at: spelling, shownAs: key, isOptional: true)
-            guard case .known(nil) = response else { return response }
+        for spelling in [base + key + [Self.slash], doubledSlash, unrootedBase + key] {
+            let other = pair(at: spelling, shownAs: key, isOptional: true)
+            guard case .known(nil) = other else { return other }
         }
-        return .known(nil)
+        return response
+    }
+
+    /// Where confd's Consul backend has the template's keys: Consul's keys have no leading slash.
+    private var unrootedBase: [UInt8] { Array(base.dropFirst()) }
+
+    private func isMissing(_ response: LookupResult<StoredPair?>, at stored: [UInt8]) -> Bool {
+        if case .known(let pair) = response { pair == nil } else { keys.isDenied(stored) }
     }
 
     func rootedPair(under key: [UInt8]) -> LookupResult<StoredPair?> {
@@ -82,9 +90,42 @@ final class TemplateView: TemplateData {
     }
 
     func pairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
+        guard normalizesKeys else { return pairs(startingWith: prefix, under: base) }
+        var visible: [StoredPair] = []
+        for prefix in scope.prefixes(under: prefix) {
+            let response = confdPairs(startingWith: prefix)
+            guard case .known(let pairs) = response else { return response }
+            visible += pairs
+        }
+        return .known(Self.normalized(visible))
+    }
+
+    /// The keys with a leading slash or, if there are none, those without.
+    private func confdPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
         let response = pairs(startingWith: prefix, under: base)
-        guard normalizesKeys, case .known(let pairs) = response else { return response }
-        return .known(Self.normalized(pairs))
+        let isWholeStore: Bool = (unrootedBase + prefix).isEmpty
+        var rooted: [StoredPair] = []
+        if case .known(let pairs) = response {
+            // Agents register their instances in every store, so those show nothing about its keys.
+            let instances = (catalog?.directory.keys ?? InstanceKeys()).prefix.utf8.dropFirst()
+            guard pairs.allSatisfy({ isWholeStore && $0.key.starts(with: instances) }) else {
+                return response
+            }
+            rooted = pairs
+        } else if !keys.isDenied(base + prefix) {
+            return response
+        }
+        let other = pairs(startingWith: prefix, under: unrootedBase)
+        guard case .known(var unrooted) = other else {
+            return keys.isDenied(unrootedBase + prefix) ? response : other
+        }
+        if isWholeStore {
+            unrooted.removeAll {
+                $0.key.first == Self.slash || $0.key.starts(with: "martlet/".utf8)
+            }
+        }
+        guard !unrooted.isEmpty else { return response }
+        return .known((rooted + unrooted).sorted { $0.key.lexicographicallyPrecedes($1.key) })
     }
 
     func rootedPairs(startingWith prefix: [UInt8]) -> LookupResult<[StoredPair]> {
