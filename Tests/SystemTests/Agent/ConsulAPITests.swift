@@ -17,7 +17,7 @@ struct ConsulAPITests {
 
     @Test(
         "the API shares data with etcd clients, enforces access control and survives outages",
-        arguments: ["sharing", "access", "outages"])
+        arguments: ["sharing", "overrides", "access", "outages"])
     func agent(scenario: String) throws { try check("consul_agent.py", scenario) }
 
     @Test("bad input and rejected records affect nothing else", arguments: ["invalid", "rejected"])

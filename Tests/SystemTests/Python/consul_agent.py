@@ -60,6 +60,41 @@ def sharing(martlet):
     assert a.call("PUT", "kv/large", b"x" * ((512 << 10) + 1)).status == 413
 
 
+def overrides(martlet):
+    """A drain or weight stays with its node, in whichever order nodes with one ID register."""
+    apis = {node: martlet.start_agent(node, "--consul-api") for node in "abc"}
+
+    def register(nodes):
+        for api in apis.values():
+            api.put("agent/service/deregister/web")
+        for node in nodes:
+            apis[node].register(Name="web", ID="web", Port=80)
+
+    def weights():
+        entries = apis["a"].get("health/service/web?passing&consistent").json
+        return {entry["Node"]["Node"]: entry["Service"]["Weights"]["Passing"] for entry in entries}
+
+    def owners():
+        return martlet.kvctl("get", "--prefix", "/services/.owner:", "--print-value-only").stdout.strip()
+
+    register("ab")
+    martlet.kvctl("service", "weight", "web", "web@b", "5")
+    martlet.kvctl("service", "drain", "web", "web")
+    assert wait_for(lambda: owners() == '{"node":"a"}')
+    register("cba")
+    assert weights() == {"b": 5, "c": 1}
+    for node in "bc":
+        apis[node].put("agent/service/deregister/web")
+        martlet.stop(node)
+    martlet.kvctl("service", "resume", "web", "web")
+    assert wait_for(lambda: weights() == {"a": 1} and not owners())
+    # After a restart, only the override shows which ID the node had.
+    for node in "bc":
+        martlet.start_agent(node, "--consul-api")
+    register("bca")
+    assert weights() == {"a": 1, "b": 5, "c": 1}
+
+
 def access(martlet):
     api = martlet.start_agent("a")
     for path in "kv/a", "catalog/services", "agent/check/register", "agent/self":
@@ -178,7 +213,7 @@ def main(scenario, programs, *ports):
     with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:
         try:
             martlet.start_store()
-            {"sharing": sharing, "access": access, "outages": outages}[scenario](martlet)
+            {"sharing": sharing, "overrides": overrides, "access": access, "outages": outages}[scenario](martlet)
         finally:
             print(martlet.logs())
 

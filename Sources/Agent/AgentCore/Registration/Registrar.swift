@@ -329,7 +329,16 @@ package actor Registrar {
     }
 
     private func nextAuxiliaryWrite() -> AuxiliaryKeys.Write? {
-        auxiliary.next(of: nodeRecord.map { [$0] } ?? [])
+        let owners: [AuxiliaryKeys.Write] = registration.stored.values.compactMap { instance in
+            guard mayShareID(instance) else { return nil }
+            let (key, isOwner) = (OverrideOwner.key(of: instance, keys), !instance.override.isEmpty)
+            guard isOwner || auxiliary.hasWritten(key) else { return nil }
+            return AuxiliaryKeys.Write(
+                key: key, value: isOwner ? OverrideOwner.value(instance.node) : nil,
+                isLeased: false,
+                purpose: "the override may pass to another node with this instance ID")
+        }
+        return auxiliary.next(of: (nodeRecord.map { [$0] } ?? []) + owners)
     }
 
     private func attempt(_ write: AuxiliaryKeys.Write) async throws(KVClientError) {
@@ -411,6 +420,10 @@ package actor Registrar {
             rename(instance, because: stranger)
             return false
         }
+        if found.allSatisfy({ $0 == nil }), mayShareID(instance), try await isReserved(instance) {
+            qualifyID(of: instance)
+            return false
+        }
         var request = Etcd.TxnRequest()
         request.compare = zip([place, other], found).map { key, pair in
             .unchanged(Array(key.utf8), since: pair?.modRevision ?? 0)
@@ -422,6 +435,31 @@ package actor Registrar {
         return try await client.txn(request).succeeded
     }
 
+    /// Whether the instance has its plain ID, and other nodes may want that too.
+    private func mayShareID(_ instance: ServiceInstance) -> Bool {
+        instance.id != instance.node && storedID(instance) == instance.id
+    }
+
+    /// Whether an override keeps the instance from taking its plain ID, which is free.
+    private func isReserved(_ instance: ServiceInstance) async throws(KVClientError) -> Bool {
+        let key: String = OverrideOwner.key(of: instance, keys)
+        var owner: Etcd.KeyValue?
+        do throws(KVClientError) {
+            owner = try await client.get(key)
+            // An owner that was absent when its override was removed has left its key behind.
+            if let owner, overrides?[instance.service, instance.id].isEmpty == true {
+                var request = Etcd.TxnRequest()
+                request.compare = [.unchanged(Array(key.utf8), since: owner.modRevision)]
+                request.success = [.deletion(.key(key))]
+                _ = try await client.txn(request)
+            }
+        } catch {
+            guard error.isRejectionOfRecord else { throw error }
+        }
+        return OverrideOwner.requiresQualifiedID(
+            instance, owner: owner.map { Array($0.value) }, overrides ?? OverrideTable(keys: keys))
+    }
+
     /// Whether a key belongs to this agent, including keys from before a restart.
     private func isOurs(_ pair: Etcd.KeyValue, _ instance: ServiceInstance) -> Bool {
         if pair.lease == leaseID { return true }
@@ -431,13 +469,17 @@ package actor Registrar {
         return known.node == instance.node && known.address == instance.address
     }
 
-    private func rename(_ instance: ServiceInstance, because stranger: Etcd.KeyValue) {
-        let id = "\(storedID(instance))@\(instance.node)"
-        changedIDs["\(instance.service)/\(instance.id)"] = id
+    private func qualifyID(of instance: ServiceInstance) {
+        changedIDs["\(instance.service)/\(instance.id)"] = OverrideOwner.qualified(
+            storedID(instance), node: instance.node)
         updateDesired()
+    }
+
+    private func rename(_ instance: ServiceInstance, because stranger: Etcd.KeyValue) {
+        qualifyID(of: instance)
         log.warning(
             "another node has an instance with this ID; registering under a different ID",
-            metadata: ["key": "\(stranger.keyText)", "id": "\(id)"])
+            metadata: ["key": "\(stranger.keyText)", "id": "\(storedID(instance))"])
     }
 }
 

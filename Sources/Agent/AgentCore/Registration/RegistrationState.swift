@@ -43,7 +43,7 @@ struct RegistrationState {
     /// The desired instances. While it is nil, registrations from before a restart are left alone.
     private var desired: [QualifiedID: ServiceInstance]?
     /// The instances in the store under this agent's lease.
-    private var stored: [QualifiedID: ServiceInstance] = [:]
+    private(set) var stored: [QualifiedID: ServiceInstance] = [:]
     /// The instances from before a restart that no definition has claimed since.
     private var unclaimed: Set<QualifiedID> = []
     /// Whether the set of desired instances is complete.
