@@ -31,6 +31,11 @@ def sharing(martlet):
     assert a.get("agent/self").json["Config"]["Version"] == "1.8.0"
     for query, status in ("ns=default&partition=default", 200), ("partition=a", 400), ("peer=a", 400):
         assert a.get("health/service/web?" + query).status == status, query
+    for action in "register", "deregister":
+        assert a.call("PUT", f"catalog/{action}", {"Node": "b", "Address": "10.0.0.1"}).status == 409
+    a.put("catalog/register", {"Node": "ext", "Address": "10.0.0.7", "Service": {"Service": "sql", "Port": 5}})
+    assert instances(b, "sql") == [("ext", "sql", 5)]
+    assert "10.0.0.7:5" in martlet.kvctl("get", "/services/sql/sql@ext").stdout
     assert a.get("agent/members?wan=1").status == 501
     assert "127.0.0.1:81" in martlet.kvctl("get", "/services/web/web").stdout
 
@@ -53,7 +58,7 @@ def sharing(martlet):
     assert a.call("PUT", "kv/app/y", "{").status == 400
 
     for method, path in ("PUT", "session/create"), ("PUT", "txn"), ("GET", "acl/tokens"), ("PUT", "kv/a?acquire=1"), (
-            "GET", "agent/connect/ca/roots"), ("PUT", "catalog/register"), ("GET", "health/connect/web"):
+            "GET", "agent/connect/ca/roots"), ("GET", "health/connect/web"):
         assert a.call(method, path).status == 501, path
     assert a.call("PUT", "agent/service/register", {"Name": "x", "Connect": {"Native": True}}).status == 501
     assert a.get("kv/" + "k" * (16 << 10)).status == 414

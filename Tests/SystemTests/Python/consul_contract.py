@@ -124,6 +124,61 @@ def node_checks(api):
     api.put("agent/service/deregister/app")
 
 
+def external(api):
+    def change(action, **body):
+        assert api.put(f"catalog/{action}", {"Node": "ext", **body}) == b"true"
+
+    def checks():
+        return sorted(pick(c, "CheckID", "Status", "ServiceID") for c in api.get("health/node/ext").json)
+
+    node = {"ID": "40e4a748-2192-161a-0510-9bf59fe950b5", "Address": "10.1.1.1", "TaggedAddresses": {"wan": "1.2.3.4"}}
+    definition = {"TCP": "10.1.1.1:5", "Interval": "5s", "TLSSkipVerify": True}
+    change("register", **node, NodeMeta={"a": "b"}, Service={"Service": "sql", "Port": 5, "Tags": ["x"]},
+           Check={"Name": "c", "ServiceID": "sql", "Definition": definition},
+           Checks=[{"CheckID": "n", "Name": "N", "Status": "passing", "Output": "o", "Notes": "text"}])
+    [entry] = api.get("health/service/sql?node-meta=a:b").json
+    assert pick(entry["Node"], "Node", *node) == ("ext", *node.values())
+    assert pick(entry["Service"], "ID", "Address", "Port", "Tags") == ("sql", "", 5, ["x"])
+    assert [pick(c, "CheckID", "Name", "Status", "Output", "Notes", "ServiceID", "Type", "Definition")
+            for c in entry["Checks"]] == [
+        ("n", "N", "passing", "o", "text", "", "", {}), ("c", "c", "critical", "", "", "sql", "tcp", definition)]
+    assert ids(api, "health/service/sql?passing") == [] and len(api.get("agent/members").json) == 1
+
+    change("register", Address="10.1.1.2", Service={"Service": "sql", "Port": 6})
+    change("register", SkipNodeUpdate=True, Check={"CheckID": "c", "ServiceID": "sql", "Status": "passing"})
+    assert checks() == [("c", "passing", "sql"), ("n", "passing", "")]
+    passing = api.get("health/service/sql?passing")
+    assert [(e["Node"]["Address"], e["Service"]["Port"]) for e in passing.json] == [("10.1.1.2", 6)]
+    change("register", Address="10.1.1.2", Service={"Service": "sql", "Port": 6})
+    assert api.get("health/service/sql").index == passing.index
+
+    # Concurrent changes of one node, and then changes of more services than one transaction holds.
+    list(api.pool.map(lambda n: change("register", Address="10.1.1.2", Service={"Service": "many", "ID": f"m/{n}"}),
+                      range(66)))
+    assert len(ids(api, "health/service/many?passing")) == 66
+    change("register", SkipNodeUpdate=True, Check={"CheckID": "n"})
+    assert ids(api, "health/service/many?passing") == ids(api, "health/service/sql?passing") == []
+    change("deregister", CheckID="n")
+    assert len(ids(api, "health/service/many?passing")) == 66 and checks() == [("c", "passing", "sql")]
+    change("deregister", ServiceID="sql")
+    assert checks() == ids(api, "health/service/sql") == []
+
+    known = {"Node": "ext", "Address": "10.1.1.2"}
+    for status, text, body in [
+        (500, b"Must provide node", {"Address": "a"}), (500, b"Must provide address", {"Node": "ext"}),
+        (400, b"Request decode failed", {**known, "Foo": 1}), (500, b"Bad node ID", {**known, "ID": "x"}),
+        (500, b"Must provide service name", {**known, "Service": {"ID": "q"}}),
+        (500, b"No path to datacenter", {**known, "Datacenter": "x"}),
+        (500, b"failed inserting check: Missing service", {**known, "Check": {"Name": "z", "ServiceID": "no"}}),
+        (500, b'check node "other" does not match', {**known, "Check": {"Name": "z", "Node": "other"}}),
+    ]:
+        response = api.call("PUT", "catalog/register", body)
+        assert response.status == status and response.body.startswith(text), (body, response)
+    for _ in range(2):
+        change("deregister")
+        assert api.get("catalog/node/ext").json is None and ids(api, "health/service/many") == []
+
+
 def filters(api):
     both, web, other = ["pg/p1 #@:", "web"], ["web"], ["pg/p1 #@:"]
     for expression, expected in [
@@ -243,7 +298,7 @@ def errors(api):
 
 
 def check(api):
-    for part in node_checks, registration, health, filters, cluster, keys, blocking, errors:
+    for part in node_checks, external, registration, health, filters, cluster, keys, blocking, errors:
         part(api)
         print(part.__name__, "passed")
 

@@ -22,6 +22,7 @@ final class ConsulAPI: Sendable {
     private let client: KVClient
     private let registrar: Registrar
     private let agent: AgentRoutes
+    private let external: ExternalCatalog
     private let kv: KVRoutes
     private let requestCount: Atomic<Int> = Atomic(0)
     /// The number of the registrar's writes that the catalog is known to include.
@@ -39,6 +40,7 @@ final class ConsulAPI: Sendable {
             client, CatalogView(known: KnownInstances(keys: settings.instances), ownNode: node))
         agent = AgentRoutes(
             machine: machine, services: services, monitor: monitor, catalog: catalog)
+        external = ExternalCatalog(client: client, keys: settings.instances, catalog: catalog)
         let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
         let exposed = ExposedKeys(
             allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
@@ -121,6 +123,9 @@ final class ConsulAPI: Sendable {
         case "catalog/datacenters":
             try request.require(.GET)
             return HTTPReply(.strings([datacenter]))
+        case "catalog/register", "catalog/deregister":
+            return try await external.respond(
+                to: request, isRegistration: path == "catalog/register")
         case "status/leader", "status/peers":
             try request.require(.GET)
             return try await members(onlyLeader: path == "status/leader")

@@ -186,6 +186,7 @@ package struct DNSZone: Sendable {
     ) -> DNSResponse? {
         if name == machine.node.lowercased() { return resolve(hosts: [machine.address], kind) }
         let recorded: [String] = nodes.filter { $0.key.lowercased() == name }.map(\.value.address)
+            .filter { !$0.isEmpty }
         guard recorded.isEmpty else { return resolve(hosts: recorded, kind) }
         let instances: [ServiceInstance] = directory.filter { $0.node.lowercased() == name }
         guard instances.isEmpty else {

@@ -10,6 +10,16 @@ struct NodeRecord: Hashable, Sendable {
     var metadata: [String: String] = [:]
     /// The node's own checks. Each of its instances has copies, for readers of single instances.
     var checks: [ServiceInstance.Check] = []
+    /// Nil for the node of an agent.
+    var external: External?
+
+    /// What a client has registered for a node that has no agent.
+    struct External: Hashable, Sendable {
+        var id: String = ""
+        var taggedAddresses: [String: String] = [:]
+        /// How an external monitor should run each check, by check ID. No agent does.
+        var definitions: [String: [String: String]] = [:]
+    }
 
     static func key(of node: String, _ keys: InstanceKeys) -> String { keys.prefix + marker + node }
 
@@ -32,6 +42,15 @@ struct NodeRecord: Hashable, Sendable {
             ("nodeAddress", .string(address)), ("meta", .strings(metadata)),
         ]
         if !checks.isEmpty { members.append(("checks", .array(checks.map(Self.json)))) }
+        if let external {
+            let definitions = external.definitions.sorted { $0.key < $1.key }
+            let fields: [(String, JSON)] = [
+                ("id", .string(external.id)),
+                ("taggedAddresses", .strings(external.taggedAddresses)),
+                ("definitions", .object(definitions.map { ($0, .strings($1)) })),
+            ]
+            members.append(("external", .object(fields)))
+        }
         return Array(JSON.object(members).text.utf8)
     }
 
@@ -50,6 +69,21 @@ extension NodeRecord {
         else { return nil }
         self.init(address: address, metadata: (try? object.stringMap("meta")) ?? [:])
         checks = object.elements("checks").compactMap(Self.check)
+        external = object.take("external").flatMap { try? Self.external($0) }
+    }
+
+    private static func external(_ node: FileNode) throws(DefinitionError) -> External {
+        var object = try FileObject(node, "external")
+        var external = External(
+            id: try object.string("id") ?? "",
+            taggedAddresses: try object.stringMap("taggedAddresses") ?? [:])
+        for check in object.take("definitions")?.mergedMembers ?? [] {
+            for field in check.node.mergedMembers ?? [] {
+                guard case .text(let text) = field.node.value else { continue }
+                external.definitions[check.name, default: [:]][field.name] = text
+            }
+        }
+        return external
     }
 
     private static func check(_ node: FileNode) -> ServiceInstance.Check? {

@@ -11,12 +11,18 @@ struct CatalogNode: Sendable {
 
     /// Derived from the name, so that all agents agree on it.
     var id: String {
-        SHA256.hash(data: Array(name.utf8)).withUnsafeBytes {
+        if let external = record.external { return external.id }
+        return SHA256.hash(data: Array(name.utf8)).withUnsafeBytes {
             UUID(uuid: $0.loadUnaligned(as: uuid_t.self)).uuidString.lowercased()
         }
     }
 
-    var taggedAddresses: [String: String] { ["lan": record.address, "wan": record.address] }
+    var taggedAddresses: [String: String] {
+        record.external?.taggedAddresses ?? ["lan": record.address, "wan": record.address]
+    }
+
+    /// `serfHealth`, unless the node has no agent.
+    var agentChecks: [ServiceInstance.Check] { record.external == nil ? [.serfHealth] : [] }
 
     func fields(metadataName: String = "Meta") -> [(String, JSON)] {
         [
@@ -29,13 +35,18 @@ struct CatalogNode: Sendable {
 
     /// A check of the node, or of one of its services.
     func json(_ check: ServiceInstance.Check, of entry: CatalogEntry? = nil) -> JSON {
-        .object([
+        let definition = (record.external?.definitions[check.id] ?? [:]).sorted { $0.key < $1.key }
+        return .object([
             ("Node", .string(name)), ("CheckID", .string(check.id)), ("Name", .string(check.name)),
             ("Status", .string(min(check.status, .critical).rawValue)),
             ("Notes", .string(check.notes)), ("Output", .string(check.reason)),
             ("ServiceID", .string(entry?.id ?? "")),
             ("ServiceName", .string(entry?.instance.service ?? "")),
             ("ServiceTags", .strings(entry?.instance.tags ?? [])), ("Type", .string(check.kind)),
+            (
+                "Definition",
+                .object(definition.map { ($0, $1 == "true" ? .bool(true) : .string($1)) })
+            ),
         ])
     }
 }
@@ -76,7 +87,7 @@ struct CatalogEntry: Sendable {
     // MARK: - Checks
 
     /// The instance's copies of its node's checks, which agree with its status.
-    var nodeChecks: [ServiceInstance.Check] { [.serfHealth] + instance.checks.filter(isOfNode) }
+    var nodeChecks: [ServiceInstance.Check] { node.agentChecks + instance.checks.filter(isOfNode) }
 
     /// Released versions have no checks in their node records.
     private func isOfNode(_ check: ServiceInstance.Check) -> Bool {
@@ -100,7 +111,9 @@ struct CatalogEntry: Sendable {
                 checks[index].id = "service:\(id)" + (checks.count > 1 ? ":\(index + 1)" : "")
             }
             // A check without a name is stored under the name of its kind.
-            if ["", checks[index].kind, "command"].contains(checks[index].name) {
+            if node.record.external == nil,
+                ["", checks[index].kind, "command"].contains(checks[index].name)
+            {
                 checks[index].name = "Service '\(instance.service)' check"
             }
         }

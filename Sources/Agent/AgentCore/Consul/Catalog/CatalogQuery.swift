@@ -146,7 +146,7 @@ struct CatalogQuery: Hashable, Sendable {
         return list(
             nodes.lazy.flatMap { node -> [JSON] in
                 let entries = byNode[node.name] ?? []
-                let recorded = [.serfHealth] + node.record.checks
+                let recorded = node.agentChecks + node.record.checks
                 let own =
                     node.record.checks.isEmpty ? entries.first?.nodeChecks ?? recorded : recorded
                 return own.filter(isWanted).map { node.json($0) }

@@ -31,7 +31,8 @@ struct AgentRoutes: Sendable {
                 throw .unsupported("WAN members and network segments; remove wan and segment")
             }
             let filter = try Filter(request, example: Self.member(view.ownNode))
-            let members = view.nodes(with: view.entries()).map(Self.member)
+            let members = view.nodes(with: view.entries()).filter { $0.record.external == nil }.map(
+                Self.member)
             return HTTPReply(.array(members.filter { filter?.accepts($0) ?? true }))
         }
         let (node, entries) = await localState(view.ownNode)

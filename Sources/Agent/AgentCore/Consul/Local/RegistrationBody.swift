@@ -106,7 +106,7 @@ struct RegistrationBody {
     /// One line of JSON that reads back as the same definition.
     private var source: [UInt8] { Array(Self.json(node).text.utf8) }
 
-    private func decode<Value>(
+    func decode<Value>(
         _ what: String, _ read: (inout FileObject) throws -> Value
     ) throws(ConsulError) -> Value {
         do {
@@ -145,6 +145,27 @@ struct RegistrationBody {
             checks.append(try check.check(of: definition.localID, defaultID: id))
         }
         return (Registrations.Service(definition: definition, source: body.source), checks)
+    }
+
+    /// The `Service` of a catalog registration, which names it differently and has no checks.
+    static func catalogService(_ node: FileNode) throws(ConsulError) -> ServiceDefinition {
+        var body = RegistrationBody(
+            members: members(of: node).filter {
+                normalized($0.name) != "weights" || !$0.node.isZero
+            })
+        guard let name = try body.takeText("service") else {
+            throw ConsulError(.internalServerError, "Must provide service name with ID")
+        }
+        guard !body.has("check"), !body.has("checks") else {
+            throw ConsulError(.badRequest, "Invalid service: move its checks next to Service")
+        }
+        body.set("Name", name)
+        if !body.has("id") { body.set("ID", name) }
+        for name in ["createindex", "modifyindex", "contenthash", "datacenter"] {
+            _ = body.take(name)
+        }
+        try rejectUnsupported(in: body.source)
+        return try service(body.source, node: "").0.definition
     }
 
     private static func validate(_ service: ServiceDefinition) throws(ConsulError) {
@@ -199,10 +220,10 @@ struct RegistrationBody {
         if has("scriptargs") { throw Self.scriptRefusal }
         (_, _) = (take("token"), take("serviceid"))
         for scope in ConsulScope.all { try scope.check(takeText(scope.field)) }
-        // Go encodes a duration as a number of nanoseconds.
+        // Go encodes a duration as a number of nanoseconds. A small number is a missing unit.
         for name in Self.durations {
             guard let text = try takeText(name) else { continue }
-            set(name, UInt64(text) == nil ? text : text + "ns")
+            set(name, UInt64(text) ?? 0 < 1_000_000 ? text : text + "ns")
         }
         set("ID", id)
         var definition = try decode("check") {

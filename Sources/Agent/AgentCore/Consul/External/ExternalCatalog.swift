@@ -1,0 +1,118 @@
+import EtcdMessages
+import JSONCoding
+import KVClient
+import KVDiscovery
+import NIOCore
+
+/// Serves `catalog/register` and `catalog/deregister`, and stores external nodes without a lease.
+///
+/// Every transaction compares and rewrites the node's record, which orders the changes of one node
+/// across agents.
+struct ExternalCatalog: Sendable {
+    private static let timeLimit: TimeAmount = .seconds(10)
+    /// Bounds that keep a transaction within the store's default limits.
+    private static let maxOperations: Int = 100
+    private static let maxTransactionBytes: Int = 512 << 10
+
+    let client: KVClient
+    let keys: InstanceKeys
+    let catalog: ConsulCatalog
+
+    func respond(
+        to request: ConsulRequest, isRegistration: Bool
+    ) async throws(ConsulError) -> HTTPReply {
+        try request.require(.PUT)
+        let change = try CatalogChange(
+            request.body, isRegistration: isRegistration,
+            datacenter: await catalog.view.ownNode.datacenter)
+        let deadline: NIODeadline = .now() + Self.timeLimit
+        while try await !attempt(change, until: deadline) {
+            guard .now() < deadline else {
+                throw ConsulError(
+                    .internalServerError, "other clients keep changing \(change.node); retry")
+            }
+        }
+        // The change is stored even if the caller's next read does not show it yet.
+        try? await catalog.catchUp(until: deadline)
+        return HTTPReply(.bool(true))
+    }
+
+    /// Returns false if another client changed the node meanwhile.
+    private func attempt(
+        _ change: CatalogChange, until deadline: NIODeadline
+    ) async throws(ConsulError) -> Bool {
+        let key: String = NodeRecord.key(of: change.node, keys)
+        let pair: Etcd.KeyValue?
+        do { pair = try await client.get(key) } catch { throw ConsulError(store: error) }
+        try await catalog.catchUp(until: deadline)
+        let view: CatalogView = await catalog.view
+        guard view.known.isComplete else {
+            throw ConsulError(.internalServerError, view.known.incompleteReason)
+        }
+        let record: NodeRecord? = pair.flatMap { NodeRecord(Array($0.value)) }
+        // The view can be newer than the record, and then its instances do not belong to it.
+        guard view.known.nodes[change.node] == record else { return false }
+        let before = view.known.directory.filter { $0.node == change.node }.map(\.withoutOverride)
+        guard change.node != view.ownNode.name,
+            record?.external != nil || pair == nil && before.isEmpty
+        else {
+            throw ConsulError(
+                .conflict,
+                "an agent or etcd client maintains the node \(change.node); change its services "
+                    + "there, or use another node name")
+        }
+        var node = ExternalNode(name: change.node, record: record, instances: before)
+        try node.apply(change.action)
+        let batches: [[Etcd.RequestOp]] = batches(from: before, to: node.instances)
+        guard node.record != record || batches.contains(where: { !$0.isEmpty }) else { return true }
+        // The record changes last, so that a request that fails halfway can be repeated.
+        var revision: Int64 = pair?.modRevision ?? 0
+        for (index, operations) in batches.enumerated() {
+            let next: NodeRecord? = index == batches.count - 1 ? node.record : record ?? node.record
+            var request = Etcd.TxnRequest()
+            request.compare = [.unchanged(Array(key.utf8), since: revision)]
+            request.success =
+                [next.map { .put(Array(key.utf8), $0.bytes) } ?? .deletion(.key(key))] + operations
+            let response: Etcd.TxnResponse
+            do { response = try await client.txn(request) } catch {
+                throw ConsulError(store: error)
+            }
+            guard response.succeeded else { return false }
+            revision = response.header.revision
+        }
+        return true
+    }
+
+    /// The writes of the instances that differ, in at least one batch. An instance's two keys are in
+    /// the same batch.
+    private func batches(
+        from before: [ServiceInstance], to after: [ServiceInstance]
+    ) -> [[Etcd.RequestOp]] {
+        func key(_ instance: ServiceInstance, isInService: Bool) -> String {
+            keys.key(service: instance.service, id: instance.id, isInService: isInService)
+        }
+        let unchanged: Set<ServiceInstance> = Set(before)
+        let kept: Set<String> = Set(after.map { key($0, isInService: true) })
+        var writes: [[Etcd.RequestOp]] = after.filter { !unchanged.contains($0) }.map {
+            let isInService: Bool = $0.status.isInService
+            return [
+                .put(Array(key($0, isInService: isInService).utf8), InstanceRecord.bytes(of: $0)),
+                .deletion(.key(key($0, isInService: !isInService))),
+            ]
+        }
+        for instance in before where !kept.contains(key(instance, isInService: true)) {
+            writes.append([true, false].map { .deletion(.key(key(instance, isInService: $0))) })
+        }
+        var (batches, bytes): ([[Etcd.RequestOp]], Int) = ([[]], 0)
+        for write in writes {
+            if batches[batches.count - 1].count >= Self.maxOperations
+                || bytes >= Self.maxTransactionBytes
+            {
+                (batches, bytes) = (batches + [[]], 0)
+            }
+            batches[batches.count - 1] += write
+            bytes += write[0].requestPut.value.count
+        }
+        return batches
+    }
+}
