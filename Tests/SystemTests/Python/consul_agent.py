@@ -88,6 +88,7 @@ def overrides(martlet):
     assert wait_for(lambda: owners() == '{"node":"a"}')
     register("cba")
     assert weights() == {"b": 5, "c": 1}
+    assert [api.get("agent/health/service/id/web").status for api in apis.values()] == [503, 200, 200]
     for node in "bc":
         apis[node].put("agent/service/deregister/web")
         martlet.stop(node)

@@ -4,6 +4,7 @@ Usage: consul_contract.py martlet PROGRAMS [PORT...] | consul_contract.py consul
 """
 
 import base64
+import json
 import sys
 import tempfile
 import urllib.parse
@@ -179,6 +180,31 @@ def external(api):
         assert api.get("catalog/node/ext").json is None and ids(api, "health/service/many") == []
 
 
+def local_health(api):
+    api.register(Name="app", ID="app-1", Check={"TTL": "10m", "Status": "passing"})
+    api.put("agent/check/register", {"Name": "disk", "TTL": "10m"})
+    for change, status, word in [
+        ("check/pass/disk", 200, "passing"), ("check/warn/disk", 429, "warning"),
+        ("check/fail/service:app-1", 503, "critical"), ("service/maintenance/app-1?enable=true", 503, "maintenance"),
+    ]:
+        api.put("agent/" + change)
+        one, named = api.get("agent/health/service/id/app-1"), api.get("agent/health/service/name/app")
+        for entry in json.loads(one.body), *json.loads(named.body):
+            assert (entry["AggregatedStatus"], entry["Service"]["ID"]) == (word, "app-1")
+            assert {c["CheckID"] for c in entry["Checks"]} - {"_service_maintenance:app-1"} == {"service:app-1", "disk"}
+        assert one.status == named.status == status
+        assert api.get("agent/health/service/name/app?format=text")[::2] == (status, word.encode())
+        assert api.get("agent/health/service/id/app-1", Accept="text/plain")[::2] == (status, word.encode())
+    for path, body in ("id/none", {"AggregatedStatus": "critical", "Service": None, "Checks": None}), ("name/none", []):
+        response = api.get("agent/health/service/" + path)
+        assert (response.status, json.loads(response.body)) == (404, body)
+    listed = api.get("catalog/node-services/n1?filter=Service==app").json
+    assert (listed["Node"]["Node"], [service["ID"] for service in listed["Services"]]) == ("n1", ["app-1"])
+    assert api.get("catalog/node-services/none").json == {"Node": None, "Services": None}
+    api.put("agent/check/deregister/disk")
+    api.put("agent/service/deregister/app-1")
+
+
 def filters(api):
     both, web, other = ["pg/p1 #@:", "web"], ["web"], ["pg/p1 #@:"]
     for expression, expected in [
@@ -206,6 +232,7 @@ def cluster(api):
     own = api.get("agent/self").json
     assert pick(own["Config"], "Datacenter", "NodeName") == ("dc1", "n1")
     assert all(isinstance(value, dict) for value in own.values())
+    assert own["Stats"]["consul"]["leader_addr"] == api.get("status/leader").json
     assert [api.get("status/leader").json] == api.get("status/peers").json
 
 
@@ -285,7 +312,8 @@ def errors(api):
         (404, "PUT", "agent/service/maintenance/none?enable=true", None),
         (400, "PUT", "agent/service/maintenance/web", None), (400, "PUT", "agent/maintenance?enable=x", None),
         (400, "GET", "catalog/services?ns=a", None), (400, "PUT", "kv/a?ns=a", "1"),
-        (400, "PUT", "agent/check/pass/service:web?ns=a", None), (400, "PUT", register, {"Name": "x", "Namespace": "a"}),
+        (400, "PUT", "agent/check/pass/service:web?ns=a", None),
+        (400, "PUT", register, {"Name": "x", "Namespace": "a"}),
         (400, "GET", "kv/", None), (400, "PUT", "kv/", "1"), (400, "DELETE", "kv/", None),
         (500, "PUT", "kv/a?cas=x", "1"), (400, "DELETE", "kv/a?cas=1&recurse", None),
     ]:
@@ -295,10 +323,12 @@ def errors(api):
     api.put("agent/service/deregister/none")
     api.put("agent/service/deregister/" + urllib.parse.quote("pg/p1 #@:"))
     assert set(api.get("agent/services").json) == {"web", "db"}
+    # This comes last, because a reload makes Consul's development mode forget all registrations.
+    assert api.put("agent/reload") == b""
 
 
 def check(api):
-    for part in node_checks, external, registration, health, filters, cluster, keys, blocking, errors:
+    for part in node_checks, external, local_health, registration, health, filters, cluster, keys, blocking, errors:
         part(api)
         print(part.__name__, "passed")
 

@@ -19,7 +19,6 @@ final class ConsulAPI: Sendable {
 
     let catalog: ConsulCatalog
     private let access: ConsulAccess
-    private let client: KVClient
     private let registrar: Registrar
     private let agent: AgentRoutes
     private let external: ExternalCatalog
@@ -39,7 +38,8 @@ final class ConsulAPI: Sendable {
         catalog = ConsulCatalog(
             client, CatalogView(known: KnownInstances(keys: settings.instances), ownNode: node))
         agent = AgentRoutes(
-            machine: machine, services: services, monitor: monitor, catalog: catalog)
+            machine: machine, services: services, monitor: monitor, catalog: catalog,
+            members: StoreMembers(client: client))
         external = ExternalCatalog(client: client, keys: settings.instances, catalog: catalog)
         let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
         let exposed = ExposedKeys(
@@ -49,7 +49,6 @@ final class ConsulAPI: Sendable {
             access.servesRollouts ? Subscriber(name: machine.node, labels: settings.labels) : nil
         kv = KVRoutes(store: store, queries: KVQueries(store, as: subscriber, log: log))
         self.access = access
-        self.client = client
         self.registrar = registrar
     }
 
@@ -126,9 +125,12 @@ final class ConsulAPI: Sendable {
         case "catalog/register", "catalog/deregister":
             return try await external.respond(
                 to: request, isRegistration: path == "catalog/register")
-        case "status/leader", "status/peers":
+        case "status/leader":
             try request.require(.GET)
-            return try await members(onlyLeader: path == "status/leader")
+            return HTTPReply(.string(try await agent.members.leader()))
+        case "status/peers":
+            try request.require(.GET)
+            return HTTPReply(.strings(try await agent.members.voters()))
         default: throw .unsupported("\(ConsulRequest.root)\(path)")
         }
     }
@@ -141,28 +143,5 @@ final class ConsulAPI: Sendable {
             (try? await catalog.catchUp(until: deadline)) != nil
         else { return }
         visibleWrites.store(writes, ordering: .relaxed)
-    }
-
-    /// The peer addresses of the store's voters, or that of its leader, which is "" without one.
-    private func members(onlyLeader: Bool) async throws(ConsulError) -> HTTPReply {
-        let members: [Etcd.Member]
-        do {
-            members = try await client.memberList(linearizable: false).members
-        } catch {
-            throw ConsulError(store: error)
-        }
-        func address(_ member: Etcd.Member) -> String {
-            member.peerUrls.first?.split(separator: "://").last.map(String.init) ?? ""
-        }
-        guard onlyLeader else {
-            return HTTPReply(.strings(members.filter { !$0.isLearner }.map(address)))
-        }
-        for endpoint in client.endpoints.indices {
-            let leader = try? await client.status(at: endpoint).leader
-            if let member = members.first(where: { $0.id == leader }) {
-                return HTTPReply(.string(address(member)))
-            }
-        }
-        return HTTPReply(.string(""))
     }
 }

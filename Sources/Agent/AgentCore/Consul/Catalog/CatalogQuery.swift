@@ -12,6 +12,7 @@ struct CatalogQuery: Hashable, Sendable {
         case service = "catalog/service/"
         case nodes = "catalog/nodes"
         case node = "catalog/node/"
+        case nodeServices = "catalog/node-services/"
 
         var takesName: Bool { rawValue.hasSuffix("/") }
 
@@ -23,7 +24,7 @@ struct CatalogQuery: Hashable, Sendable {
             case .healthChecks, .healthNode, .healthState: entry.node.json(.serfHealth, of: entry)
             case .services, .service: entry.catalogJSON
             case .nodes: .object(entry.node.fields())
-            case .node: entry.serviceJSON
+            case .node, .nodeServices: entry.serviceJSON
             }
         }
     }
@@ -61,7 +62,7 @@ struct CatalogQuery: Hashable, Sendable {
     var topic: CatalogIndex.Topic {
         switch route {
         case .healthService, .healthChecks, .service: .service(name)
-        case .healthNode, .node: .node(name)
+        case .healthNode, .node, .nodeServices: .node(name)
         case .services, .nodes: .registrations
         case .healthState: .everything
         }
@@ -94,7 +95,7 @@ struct CatalogQuery: Hashable, Sendable {
         case .nodes:
             let nodes = view.nodes(with: view.entries()).filter(selects)
             return list(nodes.lazy.map { .object($0.fields()) })
-        case .node: return Array(node(in: view).text.utf8)
+        case .node, .nodeServices: return Array(node(in: view).text.utf8)
         }
     }
 
@@ -167,8 +168,11 @@ struct CatalogQuery: Hashable, Sendable {
     private func node(in view: CatalogView) -> JSON {
         let entries = view.entries().filter { $0.node.name.lowercased() == name }
         guard let node = view.nodes(with: entries).first(where: { $0.name.lowercased() == name })
-        else { return .null }
-        let services = CatalogEntry.byID(entries.filter { accepts($0.serviceJSON) }, \.serviceJSON)
+        else { return route == .node ? .null : .object([("Node", .null), ("Services", .null)]) }
+        let selected: [CatalogEntry] = entries.filter { accepts($0.serviceJSON) }
+        let services: JSON =
+            route == .node
+            ? CatalogEntry.byID(selected, \.serviceJSON) : .array(selected.map(\.serviceJSON))
         return .object([("Node", .object(node.fields())), ("Services", services)])
     }
 }

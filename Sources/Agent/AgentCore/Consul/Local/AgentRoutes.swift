@@ -6,23 +6,30 @@ struct AgentRoutes: Sendable {
     /// Clients choose features by the version. Nomad requires at least this one.
     private static let version: String = "1.8.0"
     private static let maxReasonBytes: Int = 1_024
+    /// Clients read `self` before anything else, so it does not wait long for the store.
+    private static let leaderWait: Duration = .seconds(1)
 
     let machine: ServiceDefinition.Machine
     let services: LocalServices
     let monitor: HealthMonitor
     let catalog: ConsulCatalog
+    let members: StoreMembers
 
     // MARK: - Reads
 
     /// Nil if the path is none of these routes.
     func read(_ path: String, _ request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
+        if let query = try LocalHealthQuery(path, request) {
+            try request.require(.GET)
+            return query.response(from: await effectiveEntries())
+        }
         let id = path.suffix(after: "service/")
         guard id != nil || ["self", "members", "services", "checks"].contains(path) else {
             return nil
         }
         try request.require(.GET)
         let view = await catalog.view
-        if path == "self" { return HTTPReply(Self.describe(view.ownNode)) }
+        if path == "self" { return HTTPReply(await describe(view)) }
         if path == "members" {
             guard view.known.source != .nothing else {
                 throw ConsulError(.internalServerError, view.known.incompleteReason)
@@ -74,13 +81,52 @@ struct AgentRoutes: Sendable {
         return (node, entries)
     }
 
-    private static func describe(_ node: CatalogNode) -> JSON {
+    /// This node's entries with their last known overrides.
+    private func effectiveEntries() async -> [CatalogEntry] {
+        let view: CatalogView = await catalog.view
+        let (node, entries) = await localState(view.ownNode)
+        let stored: [ServiceInstance] = view.known.directory.filter {
+            $0.node == node.name && !$0.override.isEmpty
+        }
+        return entries.map { entry in
+            guard
+                let override = stored.first(where: {
+                    $0.service == entry.instance.service && $0.localID == entry.id
+                })?.override
+            else { return entry }
+            return CatalogEntry(
+                entry.instance.applying(override), nodes: [node.name: node.record],
+                datacenter: node.datacenter)
+        }
+    }
+
+    private func stats(_ view: CatalogView) async -> JSON {
+        var leader: String?
+        if view.known.interruption == nil {
+            leader = await withTimeout(Self.leaderWait) { (try? await members.leader()) ?? "" }
+        }
+        let (node, entries) = await localState(view.ownNode)
+        let checks: Int = entries.map(\.serviceChecks.count).reduce(node.record.checks.count, +)
+        return .object([
+            ("agent", .strings(["services": "\(entries.count)", "checks": "\(checks)"])),
+            ("build", .strings(["version": Self.version])),
+            (
+                "consul",
+                .strings(["acl": "disabled", "leader_addr": leader ?? "", "server": "false"])
+            ),
+        ])
+    }
+
+    private func describe(_ view: CatalogView) async -> JSON {
+        let node: CatalogNode = view.ownNode
         let config: [(String, JSON)] = [
             ("Datacenter", .string(node.datacenter)), ("NodeName", .string(node.name)),
-            ("NodeID", .string(node.id)), ("Server", .bool(false)), ("Version", .string(version)),
+            ("NodeID", .string(node.id)), ("Server", .bool(false)),
+            ("Version", .string(Self.version)),
         ]
         return .object([
-            ("Config", .object(config)), ("Member", member(node)),
+            ("Config", .object(config)), ("Member", Self.member(node)),
+            ("Stats", await stats(view)),
             ("Meta", .strings(node.record.metadata)),
         ])
     }
@@ -103,7 +149,7 @@ struct AgentRoutes: Sendable {
 
     /// The change that a request makes; nil if the path is none of these routes.
     func edit(_ path: String, _ request: ConsulRequest) throws(ConsulError) -> Edit? {
-        let routes = ["service/register", "check/register", "maintenance"]
+        let routes = ["service/register", "check/register", "maintenance", "reload"]
         let routesWithID = ["service/deregister/", "check/deregister/", "service/maintenance/"]
         guard
             let route = routes.first(where: { $0 == path })
@@ -117,6 +163,8 @@ struct AgentRoutes: Sendable {
         switch route {
         case "service/register": return try registration(request)
         case "check/register": return try Self.checkRegistration(request)
+        // Changed files are reloaded automatically.
+        case "reload": return { _, _ in }
         case "service/deregister/": return Self.deregistration(service: id)
         case "check/deregister/": return Self.deregistration(check: id)
         default: return try Self.maintenance(of: id.isEmpty ? nil : id, request)
