@@ -105,6 +105,17 @@ import Testing
         }
     }
 
+    @Test("a denied prefix does not hide a longer one that may be readable")
+    func deniedPrefix() {
+        let asked: Set<[UInt8]> = [[], Array("app/".utf8)]
+        var keys = KeyCache()
+        _ = keys.apply(state([:]), of: Array("/app/".utf8))
+        #expect(keys.prefixesToWatch(for: asked) == [[]])
+        _ = keys.apply(.interrupted(KVClientError(.refused(.permissionDenied), cause: "")), of: [])
+        #expect(keys.prefixesToWatch(for: asked) == asked)
+        #expect(render(#"{{getvs "/app/*"}}"#, keys) { $0.dialect = .confd } == "waiting")
+    }
+
     @Test("services match in any case, and have consul-template's fields")
     func services() {
         var instance = ServiceInstance(service: "Redis", id: "r@n2", host: "10.0.9.9", port: 80)

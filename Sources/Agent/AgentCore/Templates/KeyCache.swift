@@ -16,8 +16,20 @@ struct KeyCache: Sendable {
     /// The prefixes that the agent has no permission to read.
     private var denied: Set<[UInt8]> = []
 
-    /// Whether the store has denied permission to read this key or prefix.
-    func isDenied(_ key: [UInt8]) -> Bool { denied.contains { key.starts(with: $0) } }
+    /// Whether the store has denied permission to read the dependency's own prefix. The denial of a
+    /// shorter prefix does not show that.
+    func isDenied(_ dependency: TemplateDependency) -> Bool {
+        dependency.prefix.map(denied.contains) ?? false
+    }
+
+    /// The prefixes to watch for those that templates read: without overlap, unless the one that
+    /// covers another is denied.
+    func prefixesToWatch(for asked: Set<[UInt8]>) -> Set<[UInt8]> {
+        let covering: Set<[UInt8]> = asked.subtracting(denied)
+        return asked.filter { prefix in
+            !covering.contains { $0 != prefix && prefix.starts(with: $0) }
+        }
+    }
 
     /// The prefixes that have been read.
     var prefixes: Set<[UInt8]> { Set(ranges.keys) }

@@ -259,9 +259,7 @@ package actor TemplateEngine {
     /// Watches the prefixes that templates read, without overlap.
     private func followKeys() {
         let asked = Set(templates.values.flatMap(\.dependencies).compactMap(\.prefix))
-        let needed = asked.filter { prefix in
-            !asked.contains { $0 != prefix && prefix.starts(with: $0) }
-        }
+        let needed = keys.prefixesToWatch(for: asked)
         for prefix in needed where followers[prefix] == nil {
             followers[prefix] = Task { await self.follow(prefix) }
         }

@@ -54,7 +54,9 @@ final class TemplateView: TemplateData {
         guard isMissing(response, at: base + key) else { return response }
         var doubledSlash = base + key
         doubledSlash.insert(Self.slash, at: doubledSlash.lastIndex(of: Self.slash) ?? 0)
-        for spelling in [base + key + [Self.slash], doubledSlash, unrootedBase + key] {
+        let rooted =
+            keys.isDenied(.key(base + key)) ? [] : [base + key + [Self.slash], doubledSlash]
+        for spelling in rooted + [unrootedBase + key] {
             let other = pair(at: spelling, shownAs: key, isOptional: true)
             guard case .known(nil) = other else { return other }
         }
@@ -65,7 +67,7 @@ final class TemplateView: TemplateData {
     private var unrootedBase: [UInt8] { Array(base.dropFirst()) }
 
     private func isMissing(_ response: LookupResult<StoredPair?>, at stored: [UInt8]) -> Bool {
-        if case .known(let pair) = response { pair == nil } else { keys.isDenied(stored) }
+        if case .known(let pair) = response { pair == nil } else { keys.isDenied(.key(stored)) }
     }
 
     func rootedPair(under key: [UInt8]) -> LookupResult<StoredPair?> {
@@ -84,7 +86,7 @@ final class TemplateView: TemplateData {
             redactor.add(pair?.value ?? [])
             pair?.key = key
             return .known(pair)
-        case .notYet: return isOptional && keys.isDenied(stored) ? .known(nil) : .notYet
+        case .notYet: return isOptional && keys.isDenied(.key(stored)) ? .known(nil) : .notYet
         case .refused(let reason): return .refused(reason)
         }
     }
@@ -112,12 +114,12 @@ final class TemplateView: TemplateData {
                 return response
             }
             rooted = pairs
-        } else if !keys.isDenied(base + prefix) {
+        } else if !keys.isDenied(.prefix(base + prefix)) {
             return response
         }
         let other = pairs(startingWith: prefix, under: unrootedBase)
         guard case .known(var unrooted) = other else {
-            return keys.isDenied(unrootedBase + prefix) ? response : other
+            return keys.isDenied(.prefix(unrootedBase + prefix)) ? response : other
         }
         if isWholeStore {
             unrooted.removeAll {
@@ -132,7 +134,7 @@ final class TemplateView: TemplateData {
         guard base.isEmpty else { return .known([]) }
         let response = pairs(startingWith: prefix, under: [Self.slash])
         guard case .known(var pairs) = response else {
-            return keys.isDenied([Self.slash] + prefix) ? .known([]) : response
+            return keys.isDenied(.prefix([Self.slash] + prefix)) ? .known([]) : response
         }
         for index in pairs.indices { pairs[index].key.insert(Self.slash, at: 0) }
         return .known(pairs)
