@@ -168,6 +168,7 @@ let package = Package(
         library(
             "Sources/Client/KVDiscovery",
             ["FileAccess", "JSONCoding", "KVClient", "Settings", "TextDecoding"]),
+        library("Sources/Client/ConsulRecords", ["JSONCoding", "KVClient"]),
         library("Sources/Client/KVRollouts", ["EtcdWire", "JSONCoding", "KVClient"]),
         library(
             "Sources/Client/ClientCommand",
@@ -176,6 +177,7 @@ let package = Package(
             "Sources/kvctl",
             [
                 "ArgumentParser", "ByteCoding", "CGuard", "ClientCommand", "ConfigDocuments",
+                "ConsulRecords",
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
                 "FileAccess", "JSONCoding", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
                 "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
@@ -192,8 +194,8 @@ let package = Package(
         library(
             "Sources/Agent/AgentCore",
             [
-                "ConfigDocuments", "Crypto", "EtcdMessages", "EtcdWire", "FileAccess", "GoTemplate",
-                "HTTP2",
+                "ConfigDocuments", "ConsulRecords", "Crypto", "EtcdMessages", "EtcdWire",
+                "FileAccess", "GoTemplate", "HTTP2",
                 "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
                 "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
                 "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
@@ -244,8 +246,8 @@ let package = Package(
         tests(
             "Tests/Agent/AgentCoreTests",
             [
-                "AgentCore", "KVClient", "KVDiscovery", "LineDiff", "Logging", "NIOCore",
-                "NIOPosix", "TestSupport",
+                "AgentCore", "ConsulRecords", "KVClient", "KVDiscovery", "LineDiff", "Logging",
+                "NIOCore", "NIOPosix", "TestSupport",
             ]),
         tests(
             "Tests/Agent/GoTemplateTests", ["GoTemplate", "TestSupport"],

@@ -82,6 +82,9 @@ static const unsigned char leases_js[] = {
 static const unsigned char listing_js[] = {
 #embed "Files/listing.js"
 };
+static const unsigned char locks_js[] = {
+#embed "Files/locks.js"
+};
 static const unsigned char listvalues_js[] = {
 #embed "Files/listvalues.js"
 };
@@ -193,6 +196,7 @@ static const martlet_web_asset assets[] = {
     ASSET(keystatus, js),
     ASSET(leases, js),
     ASSET(listing, js),
+    ASSET(locks, js),
     ASSET(listvalues, js),
     ASSET(live, js),
     ASSET(login, js),

@@ -25,7 +25,7 @@ struct KVCtl: AsyncParsableCommand {
                 subcommands: [
                     GetCommand.self, PutCommand.self, DeleteCommand.self, TxnCommand.self,
                     WatchCommand.self, RunCommand.self, LeaseCommand.self, LockCommand.self,
-                    ElectCommand.self,
+                    LocksCommand.self, ElectCommand.self,
                 ]),
             CommandGroup(
                 name: "CHANGES",

@@ -52,15 +52,33 @@ extension KVClient {
 
     /// Reads several ranges at one revision.
     package func readTogether(
-        _ ranges: [KeyRange]
+        _ ranges: [KeyRange], keysOnly: Bool = false
     ) async throws(KVClientError) -> Etcd.TxnResponse {
         var request = Etcd.TxnRequest()
         request.success = ranges.map { range in
             var operation = Etcd.RequestOp()
             operation.requestRange = .keys(range)
+            operation.requestRange.keysOnly = keysOnly
             return operation
         }
         return try await txn(request)
+    }
+
+    /// Checks with a linearizable read that some endpoint reaches a leader with a quorum.
+    ///
+    /// - Returns: the response's header; nil if the key may not be read, which is checked only
+    ///   after the quorum has confirmed the read.
+    package func confirmLeader(
+        reading key: [UInt8], timeout: Duration
+    ) async throws(KVClientError) -> Etcd.ResponseHeader? {
+        do throws(KVClientError) {
+            let response: Etcd.RangeResponse = try await call(
+                .range, Etcd.RangeRequest.keys(.key(key)), effect: .reads, timeout: timeout)
+            return response.header
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            return nil
+        }
     }
 
     /// Reads all keys of a range at one revision.

@@ -36,11 +36,12 @@ extension KVClient {
     ///
     /// - Parameters:
     ///   - revision: 0 for the latest.
+    ///   - isSerializable: whether a member may respond without asking the leader.
     ///   - rolloutsDenied: called if the client may not read rollouts, and so sees no staged
     ///     values.
     package func stagedValues(
         in keys: KeyRange, as subscriber: Subscriber, revision: Int64,
-        rolloutsDenied: (KVClientError) -> Void
+        isSerializable: Bool = false, rolloutsDenied: (KVClientError) -> Void
     ) async throws(KVClientError) -> StagedValues {
         let values: KeyRange = Rollout.valueRange(keys)
         var request: Etcd.TxnRequest = Etcd.TxnRequest()
@@ -49,6 +50,7 @@ extension KVClient {
             var operation: Etcd.RequestOp = Etcd.RequestOp()
             operation.requestRange = .keys(range)
             operation.requestRange.revision = revision
+            operation.requestRange.serializable = isSerializable
             request.success.append(operation)
         }
         let response: Etcd.TxnResponse

@@ -1,8 +1,9 @@
-// What a key's page shows besides the value: its last author, its rule, a pending confirmation and
-// a rollout. The last two are refreshed while the page is open.
+// What a key's page shows besides the value: its last author, its rule, a Consul lock, a pending
+// confirmation and a rollout. The last three are refreshed while the page is open.
 
 import { el, failure, show } from './dom.js';
 import { describeRule } from './keyrule.js';
+import { describeLock, readLockOf } from './locks.js';
 import { noteView, readNotes } from './notes.js';
 import { PendingList } from './pendinglist.js';
 import { mayWriteKey } from './permissions.js';
@@ -34,7 +35,8 @@ export class KeyStatus {
     this.rollout = el('section', { class: 'rollout', 'aria-label': 'Rollout' });
     this.trouble = el('div');
     const [author, rule, fault] = ['last-change', 'quiet applied-rule', 'fault'].map((name) => el('div', { class: name }));
-    this.facts = [author, rule, fault];
+    this.lock = el('div', { class: 'lock' });
+    this.facts = [author, rule, fault, this.lock];
     this.activity = [this.trouble, this.pending.node, this.control.problem, this.rollout];
     /** What the user should know before saving an edit. */
     this.cautions = el('div', { class: 'warning cautions' });
@@ -79,9 +81,11 @@ export class KeyStatus {
     this.round += 1;
     const { round } = this;
     try {
-      const [wills, rollout] =
-        await Promise.all([willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal)]);
+      const [wills, rollout, lock] = await Promise.all([
+        willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
+      ]);
       if (round !== this.round) return;
+      show(this.lock, lock && describeLock(lock));
       this.showRollout(rollout);
       show(this.cautions,
         wills.length > 0 && el('p', {}, 'A change of this key awaits confirmation. If you save now, it is not reverted.'),
@@ -91,7 +95,7 @@ export class KeyStatus {
       show(this.trouble);
     } catch (error) {
       if (this.signal.aborted) return;
-      show(this.trouble, el('p', { class: 'failure' }, `Confirmations and rollouts could not be read. ${error.message}`));
+      show(this.trouble, el('p', { class: 'failure' }, `Locks, confirmations and rollouts could not be read. ${error.message}`));
     }
     if (round === this.round) this.timer = setTimeout(() => this.refresh(), refreshMilliseconds);
   }

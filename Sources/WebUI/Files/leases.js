@@ -1,9 +1,10 @@
 // The leases: how long each still has, and which keys go with it.
 
 import { fromBase64, keyText } from './bytes.js';
-import { button, el, failure, number, plural, say } from './dom.js';
+import { button, el, failure, number, plural, say, show } from './dom.js';
 import { call, codes } from './gateway.js';
 import { parentOf } from './listing.js';
+import { lockTable, readLocks } from './locks.js';
 import { hexadecimal } from './member.js';
 import { readPermitted } from './permissions.js';
 import { confirmAndRevoke } from './revoke.js';
@@ -43,10 +44,11 @@ class LeasesView {
     this.page = page;
     this.rows = el('tbody');
     this.foot = el('div', { class: 'foot' }, 'Loading …');
+    this.locks = el('section');
     const heads = ['Lease', 'Remaining', 'TTL', 'Keys', ''];
     place.append(el('h1', {}, 'Leases'),
       el('div', { class: 'scroll' }, el('table', { class: 'leases' }, el('thead', {}, el('tr', {},
-        heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)), this.foot);
+        heads.map((head) => el('th', { scope: 'col' }, head)))), this.rows)), this.foot, this.locks);
     this.ticking = setInterval(() => this.tick(), 1_000);
     this.read();
   }
@@ -75,6 +77,7 @@ class LeasesView {
           this.#shown += leasesAtOnce;
           this.read();
         }) : '');
+      this.showLocks(await readLocks(signal));
     } catch (error) {
       if (error.name === 'AbortError') return;
       this.foot.replaceChildren(failure(error, () => this.read()));
@@ -88,6 +91,12 @@ class LeasesView {
     this.tick();
     // The table is made anew every few seconds; whoever stands on a button in it stays there.
     if (focused) this.rows.querySelector(`[data-lease="${focused}"]`)?.focus();
+  }
+
+  showLocks(locks) {
+    const focused = document.activeElement?.dataset.lock;
+    show(this.locks, lockTable(locks, this.page));
+    if (focused) this.locks.querySelector(`[data-lock="${focused}"]`)?.focus();
   }
 
   #row({ ID, TTL, grantedTTL, keys = [], will, isHidden, mayRevoke }) {

@@ -16,6 +16,19 @@ struct Printer {
         return Array(data.map { "\\x" + Self.hexByte($0) }.joined().utf8)
     }
 
+    /// Rows under a header: aligned, or with borders in the table format.
+    func columns(_ header: [String], _ rows: [[String]]) -> [UInt8] {
+        let rows: [[String]] = rows.map { $0.map { cell(Data($0.utf8)) } }
+        if format == .table {
+            var table: Table = Table(header)
+            for row in rows { table.add(row) }
+            return Array(table.text.utf8)
+        }
+        var lines: AlignedLines = AlignedLines()
+        for row in [header] + rows { lines.add(row) }
+        return Array(lines.text.utf8)
+    }
+
     /// One line: UTF-8 with control characters escaped, or else hexadecimal.
     func cell(_ data: Data) -> String {
         guard !isHex, String(validating: data, as: UTF8.self) != nil else {

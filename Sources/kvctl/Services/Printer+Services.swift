@@ -72,18 +72,6 @@ extension Printer {
         Set(service.instances.flatMap(\.tags)).sorted()
     }
 
-    private func columns(_ header: [String], _ rows: [[String]]) -> [UInt8] {
-        let rows: [[String]] = rows.map { $0.map { cell(Data($0.utf8)) } }
-        if format == .table {
-            var table: Table = Table(header)
-            for row in rows { table.add(row) }
-            return Array(table.text.utf8)
-        }
-        var lines: AlignedLines = AlignedLines()
-        for row in [header] + rows { lines.add(row) }
-        return Array(lines.text.utf8)
-    }
-
     private static func json(_ service: ServiceCatalog.Service) -> JSON {
         let unregistered: [JSON] = service.unregistered.map {
             .object([("id", .string($0.id)), ("override", json($0.override))])

@@ -90,7 +90,8 @@ struct ConsulKeyTests {
     private let tree = KVSelection(key: Array("a/".utf8), kind: .tree)
 
     private func snapshot(_ revisions: Int64..., at revision: Int64) -> KVSnapshot {
-        KVSnapshot(entries: revisions.map { (pair("a/\($0)", at: $0), 0) }, revision: revision)
+        KVSnapshot(
+            entries: revisions.map { KVEntry(pair: pair("a/\($0)", at: $0)) }, revision: revision)
     }
 
     @Test("a changed result never has the old index, even before the watch reports the change")
@@ -100,12 +101,13 @@ struct ConsulKeyTests {
         #expect(index.index(of: snapshot(2, 3, at: 6), tree) == 5)
         #expect(index.index(of: snapshot(2, at: 8), tree) == 8)
         #expect(index.index(of: snapshot(2, 3, at: 6), tree) == 6)
-        #expect(index.changed(Array("a/3".utf8), at: 7).contains(tree))
-        #expect(!index.changed(Array("b/3".utf8), at: 9).contains(tree))
+        #expect(index.selections(containing: Array("a/3".utf8)).contains(tree))
+        #expect(!index.selections(containing: Array("b/3".utf8)).contains(tree))
         #expect(index.index(of: snapshot(2, at: 9), tree) == 8)
-        // A key was created and deleted; a client of another agent may have seen it.
-        _ = index.changed(Array("a/x".utf8), at: 11)
-        #expect(index.index(of: snapshot(2, at: 12), tree) == 11)
+        // A client of another agent has seen a key that was created and deleted meanwhile.
+        #expect(!KVIndex.areEqual(snapshot(2, 10, at: 10), snapshot(2, at: 12)))
+        #expect(index.raise(to: snapshot(2, at: 12), tree) == 12)
+        #expect(index.index(of: snapshot(2, at: 13), tree) == 12)
     }
 
     @Test(
@@ -116,7 +118,7 @@ struct ConsulKeyTests {
         // The stable value is older than the staged one, or the store's latest write.
         for modified: Int64 in [3, 9] {
             func stable(at revision: Int64) -> KVSnapshot {
-                KVSnapshot(entries: [(pair("a/1", at: modified), 0)], revision: revision)
+                KVSnapshot(entries: [KVEntry(pair: pair("a/1", at: modified))], revision: revision)
             }
             var canary: KVSnapshot = stable(at: 9)
             var values = canary.staged

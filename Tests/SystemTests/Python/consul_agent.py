@@ -57,8 +57,7 @@ def sharing(martlet):
     martlet.kvctl("rules", "set", "app/", "json")
     assert a.call("PUT", "kv/app/y", "{").status == 400
 
-    for method, path in ("PUT", "session/create"), ("PUT", "txn"), ("GET", "acl/tokens"), ("PUT", "kv/a?acquire=1"), (
-            "GET", "agent/connect/ca/roots"), ("GET", "health/connect/web"):
+    for method, path in ("GET", "acl/tokens"), ("GET", "agent/connect/ca/roots"), ("GET", "health/connect/web"):
         assert a.call(method, path).status == 501, path
     assert a.call("PUT", "agent/service/register", {"Name": "x", "Connect": {"Native": True}}).status == 501
     assert a.get("kv/" + "k" * (16 << 10)).status == 414

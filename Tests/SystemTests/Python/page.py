@@ -510,6 +510,26 @@ def counts_leases_down(page):
     page.until("it has ended", lambda: get("/leased/key") is None)
 
 
+def shows_consul_locks(page):
+    records = {"locks/job": {"Session": "s1", "Agent": "a1"}, "agents/a1": "n1",
+               "sessions/s1": {"Name": "<b>backup</b>", "Node": "n1", "TTL": "15s"},
+               "locks/ended": {"Session": "s1", "Agent": "a2"}, "locks/deleted": {"Session": "s1"},
+               "locks/released": {"LockIndex": 1}, "delays/waiting": ""}
+    for key in "job", "ended", "released":
+        put(key, "x")
+    for key, value in records.items():
+        put("martlet/consul/" + key, json.dumps(value))
+    page.open("#/leases")
+    page.shows(".locks", "waiting")
+    assert [row.split() for row in page.texts(".locks tbody tr")] == [
+        ["ended", "ending", "n1", "<b>backup</b>", "15s", "s1"], ["job", "held", "n1", "<b>backup</b>", "15s", "s1"],
+        ["waiting", "delayed"]]
+    page.open("#/keys?key=job")
+    page.shows(".lock", "Locked by Consul session s1 (<b>backup</b>) on n1.")
+    for key in ["job", "ended", "released", *("martlet/consul/" + key for key in records)]:
+        call("kv/deleterange", {"key": b64(key)})
+
+
 def shows_changes_as_they_happen(page):
     page.open("#/live")
     page.until("there is the field", lambda: page.all("#prefix"))[0].send_keys(
@@ -754,7 +774,7 @@ behaviours = [
     serves_its_files_itself, shows_keys_and_values, shows_markup_as_text, reaches_every_key,
     edits_what_was_compared, overwrites_nobodys_change, tells_a_keys_past, takes_changes_back,
     gives_new_values_to_some_first, lists_what_breaks_a_rule, deletes_what_it_names,
-    counts_leases_down, shows_changes_as_they_happen, tells_how_the_cluster_is,
+    counts_leases_down, shows_consul_locks, shows_changes_as_they_happen, tells_how_the_cluster_is,
     works_by_keyboard_alone, says_when_the_member_is_unreachable, finds_its_way_among_100_000_keys,
     pages_through_100_000_changes,
 ]

@@ -1,14 +1,13 @@
 import JSONCoding
 import KVClient
 import KVDiscovery
-import KVRollouts
 import Logging
 import NIOCore
 import NIOHTTP1
 import Settings
 import Synchronization
 
-/// Consul's HTTP API for services and keys: admits requests and routes them.
+/// Consul's HTTP API for services, keys and sessions: admits requests and routes them.
 final class ConsulAPI: Sendable {
     /// The limit on concurrent requests, which are mostly blocking queries.
     private static let maxRequests: Int = 10_000
@@ -22,7 +21,7 @@ final class ConsulAPI: Sendable {
     private let registrar: Registrar
     private let agent: AgentRoutes
     private let external: ExternalCatalog
-    private let kv: KVRoutes
+    private let stored: StoreRoutes
     private let requestCount: Atomic<Int> = Atomic(0)
     /// The number of the registrar's writes that the catalog is known to include.
     private let visibleWrites: Atomic<Int> = Atomic(0)
@@ -41,13 +40,9 @@ final class ConsulAPI: Sendable {
             machine: machine, services: services, monitor: monitor, catalog: catalog,
             members: StoreMembers(client: client))
         external = ExternalCatalog(client: client, keys: settings.instances, catalog: catalog)
-        let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
-        let exposed = ExposedKeys(
-            allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
-        let store = KVStore(client: client, exposed: exposed)
-        let subscriber: Subscriber? =
-            access.servesRollouts ? Subscriber(name: machine.node, labels: settings.labels) : nil
-        kv = KVRoutes(store: store, queries: KVQueries(store, as: subscriber, log: log))
+        stored = StoreRoutes(client, settings, access, registrar: registrar, log: log) {
+            await registrar.hasReadPrevious ? await monitor.checkStatuses : nil
+        }
         self.access = access
         self.registrar = registrar
     }
@@ -55,7 +50,7 @@ final class ConsulAPI: Sendable {
     /// Runs until the task is cancelled.
     func run() async {
         await withTaskGroup { group in
-            group.addTask { await self.kv.queries.watch() }
+            group.addTask { await self.stored.run() }
             group.addTask { await self.agent.services.run() }
         }
     }
@@ -102,9 +97,7 @@ final class ConsulAPI: Sendable {
             throw ConsulError(
                 .internalServerError, "No path to datacenter \(name); this is \(datacenter)")
         }
-        if request.path.starts(with: "kv/".utf8) {
-            return try await kv.respond(to: request, key: Array(request.path.dropFirst(3)))
-        }
+        if let response = try await stored.respond(to: request) { return response }
         let path = String(decoding: request.path, as: UTF8.self)
         if let query = try CatalogQuery(path, request) {
             return try await catalog.respond(

@@ -68,6 +68,13 @@ package actor HealthMonitor {
     /// The node's own checks, with their latest output.
     var nodeChecks: [ServiceInstance.Check] { services[Self.nodePlace]?.health.latestResults ?? [] }
 
+    /// The status of each check by its ID; nil until the definitions have been read.
+    var checkStatuses: [String: ServiceInstance.Status]? {
+        guard coverage > .partial else { return nil }
+        let checks = services.values.flatMap { zip($0.health.definition.checks, $0.health.checks) }
+        return Dictionary(checks.map { ($0.id, $1.status) }) { $1 }
+    }
+
     /// Cancels all checks.
     package func stop() {
         for service in services.values { for task in service.tasks.values { task.cancel() } }

@@ -44,7 +44,7 @@ package actor Registrar {
     /// The agent's current lease; 0 until it has one.
     package private(set) var leaseID: Int64 = 0
     /// Whether the registrations from before a restart have been read.
-    private var hasReadPrevious = false
+    private(set) var hasReadPrevious = false
     package private(set) var condition = Condition.starting
     private let wakeups = Wakeups()
     /// Fires when a round of writes has finished or failed.

@@ -14,6 +14,9 @@ scenario() {
     printed register /services/shop/
     prints 100 kvctl get shop/limit
     prints '{}' curl http://127.0.0.1:8500/v1/catalog/services
+    example lock
+    grep -q 'jobs/backup  *held .* backup ' logs/lock
+    prints 'done' kvctl get jobs/result
     stop start
 
     background canary-agent

@@ -15,7 +15,19 @@ struct ExposedKeys: Sendable {
         /// The same keys with a prefix in front of each.
         func shifted(under prefix: [UInt8]) -> Interval {
             Interval(
-                start: prefix + start, end: end.map { prefix + $0 } ?? KeyRange.prefixEnd(prefix))
+                start: prefix + start,
+                end: end.map { prefix + $0 } ?? (prefix.isEmpty ? nil : KeyRange.prefixEnd(prefix)))
+        }
+
+        func contains(_ key: [UInt8]) -> Bool {
+            !key.lexicographicallyPrecedes(start) && end.map(key.lexicographicallyPrecedes) ?? true
+        }
+
+        /// The parts around some keys, which must be in ascending order.
+        func removing(_ keys: [[UInt8]]) -> [Interval] {
+            let holes: [[UInt8]] = keys.filter(contains)
+            return zip([start] + holes.map { $0 + [0] }, holes + [end]).filter { $0 != $1 }
+                .map { Interval(start: $0, end: $1) }
         }
     }
 
@@ -65,4 +77,9 @@ struct ExposedKeys: Sendable {
                 + (start == end ? [] : [Interval(start: start, end: end == [0] ? nil : end)])
         }
     }
+}
+
+extension ExposedKeys.Interval {
+    /// The keys with a prefix that is UTF-8 and not empty.
+    init(prefix: [UInt8]) { self.init(start: prefix, end: KeyRange.prefixEnd(prefix)) }
 }

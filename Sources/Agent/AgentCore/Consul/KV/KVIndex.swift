@@ -9,7 +9,8 @@ struct KVIndex {
         /// Every put raises the newest revision, and every delete without one lowers the count.
         let count: Int
         let newestRevision: Int64
-        /// A hash of the staged entries, which appear and disappear without a new mod revision.
+        /// A hash of the staged entries, which appear and disappear without a new mod revision,
+        /// and of the holders, whose changes a staged entry hides.
         let staged: Int
 
         init(_ snapshot: KVSnapshot) {
@@ -20,6 +21,9 @@ struct KVIndex {
                 hasher.combine([UInt8](pair.key))
                 hasher.combine(pair.modRevision)
             }
+            if !snapshot.staged.pairs.isEmpty {
+                for entry in snapshot.entries { hasher.combine(entry.lock.holder) }
+            }
             staged = hasher.finalize()
         }
     }
@@ -28,9 +32,6 @@ struct KVIndex {
         var fingerprint: Fingerprint
         var index: Int64
         var readRevision: Int64
-        /// Reveals a key that was created and deleted between two reads, which another agent may
-        /// have returned.
-        var eventRevision: Int64 = 0
     }
 
     /// Above this number of selections, all are dropped, which costs their clients one needless
@@ -43,6 +44,11 @@ struct KVIndex {
 
     init(servesRollouts: Bool = false) { self.servesRollouts = servesRollouts }
 
+    /// Whether two results of a selection have the same entries.
+    static func areEqual(_ one: KVSnapshot, _ other: KVSnapshot) -> Bool {
+        Fingerprint(one) == Fingerprint(other)
+    }
+
     mutating func index(of snapshot: KVSnapshot, _ selection: KVSelection) -> Int64 {
         let current: Int64 = Self.currentIndex(of: snapshot, selection)
         var next = Tracked(
@@ -54,11 +60,7 @@ struct KVIndex {
             guard snapshot.revision >= last.readRevision else {
                 return isSame ? min(last.index, current) : current
             }
-            next.eventRevision = last.eventRevision
-            if isSame {
-                let event = last.eventRevision <= snapshot.revision ? last.eventRevision : 0
-                next.index = max(last.index, event)
-            }
+            if isSame { next.index = last.index }
         } else if tracked.count >= Self.maxSelections {
             reset()
         }
@@ -77,10 +79,8 @@ struct KVIndex {
         return next.index
     }
 
-    /// The index of a snapshot for a client whose index is higher than the one from `index(of:)`.
-    ///
-    /// That client may have staged values of a rollout that has ended without a trace in the store,
-    /// from another agent or from before a restart.
+    /// The index of a snapshot for a client that has another result with a higher index than the one
+    /// from `index(of:)`.
     mutating func raise(to snapshot: KVSnapshot, _ selection: KVSelection) -> Int64 {
         let current: Int64 = Self.currentIndex(of: snapshot, selection)
         if let last = tracked[selection], last.fingerprint == Fingerprint(snapshot) {
@@ -96,18 +96,14 @@ struct KVIndex {
         return isTaken ? snapshot.revision - 1 : snapshot.revision
     }
 
-    /// Makes `changed` report a selection whose first read has not finished.
+    /// Makes `selections(containing:)` report a selection whose first read has not finished.
     mutating func note(_ selection: KVSelection) {
-        if selection.kind != .key { prefixLengths.insert(selection.key.count) }
+        if selection.kind == .tree || selection.kind == .names {
+            prefixLengths.insert(selection.key.count)
+        }
     }
 
-    /// Records a change of a key, and returns the selections that it may affect.
-    mutating func changed(_ key: [UInt8], at revision: Int64) -> [KVSelection] {
-        let selections: [KVSelection] = selections(containing: key)
-        for selection in selections { tracked[selection]?.eventRevision = revision }
-        return selections
-    }
-
+    /// The selections that a change of a key may affect.
     func selections(containing key: [UInt8]) -> [KVSelection] {
         var selections = [KVSelection(key: key, kind: .key)]
         for length in prefixLengths where length <= key.count {

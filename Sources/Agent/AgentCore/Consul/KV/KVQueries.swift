@@ -1,69 +1,173 @@
+import ConsulRecords
 import EtcdWire
 import KVClient
 import KVRollouts
 import Logging
+import NIOCore
 
-/// Serves KV reads from the store, and holds their blocking queries.
-///
-/// A few watches over all exposed keys wake the queries, however many of them there are.
+/// Serves reads of keys and sessions from the store, and holds their blocking queries.
 actor KVQueries {
     struct Reading: Sendable {
         let snapshot: KVSnapshot
         var index: Int64
+        /// Set if no leader has confirmed the read: an upper bound of its age.
+        let staleness: TimeAmount?
         /// Taken before the read, so that no later change is missed.
         fileprivate let nextChange: ChangeSignal
+        /// Set for a result with a lock's holder: when it stops being evidence of that.
+        fileprivate let expiry: NIODeadline?
     }
 
-    private typealias Read = Task<Result<Reading, KVClientError>, Never>
+    private struct Query: Hashable {
+        let selection: KVSelection
+        let allowsStale: Bool
+    }
 
-    /// Without a watch, for lack of permission, queries poll at this interval.
-    private static let retryInterval: Duration = .seconds(10)
-    private static let rollouts: KeyRange = .prefix(ReservedKeys.rollouts)
+    /// A read in flight, which queries woken by the same change share.
+    private final class SharedRead {
+        let after: ChangeSignal?
+        let finished: ChangeSignal = ChangeSignal()
+        var result: Result<Reading, ConsulError>?
+
+        init(after: ChangeSignal?) { self.after = after }
+    }
+
+    /// The waiting queries whose result changes when a session or an agent ends.
+    private struct Dependents {
+        var count: Int = 0
+        var keys: Set<[UInt8]> = []
+        var isPolled: Bool = false
+    }
+
+    private static let probeInterval: Duration = .seconds(1)
+    private static let failedProbeInterval: Duration = .milliseconds(200)
+    private static let probeTimeout: TimeAmount = .seconds(2)
+    /// A watch on a frozen member stays silent for ten seconds, which is too long for a lock's
+    /// holder. So results with a holder are also read again after each probe, unless they are
+    /// larger than this.
+    private static let maxPolledEntries: Int = 256
+    private static let maxPolledBytes: Int = 2 << 20
+    /// How long a `?stale` read waits for a leader.
+    private static let leaderWait: Duration = .seconds(1)
+    private static let rolloutRetryInterval: Duration = .seconds(10)
+    private static let livenessIntervals: [ExposedKeys.Interval] = [
+        ExposedKeys.Interval(prefix: ConsulKeys.sessions),
+        ExposedKeys.Interval(prefix: ConsulKeys.agents),
+    ]
 
     private let store: KVStore
     private let log: Logger
+    /// A key that the agent may read.
+    private let probedKey: [UInt8]
     /// The identity whose staged values are served; nil for the stable values.
     private let subscriber: Subscriber?
     private let subscriptions: KVSubscriptions?
+    private let watches: KVWatches
     private var index: KVIndex
     private var signals: ChangeSignals<KVSelection> = ChangeSignals()
-    /// Reads in flight that queries woken by the same change share.
-    private var reads: [KVSelection: (after: ChangeSignal, task: Read)] = [:]
+    private var reads: [Query: SharedRead] = [:]
+    private var dependents: [KVSelection: Dependents] = [:]
+    /// The revision at which a session or an agent was last seen to end.
+    private var lastEndRevision: Int64 = 0
+    private var contact: StoreContact = StoreContact()
+    /// Why the last probe failed; nil if it succeeded.
+    private var probeError: KVClientError?
 
-    init(_ store: KVStore, as subscriber: Subscriber?, log: Logger) {
+    init(_ store: KVStore, as subscriber: Subscriber?, probing key: String, log: Logger) {
         self.subscriber = subscriber
         subscriptions = subscriber.map { KVSubscriptions(store.client, as: $0, log: log) }
         index = KVIndex(servesRollouts: subscriber != nil)
-        self.store = store
-        self.log = log
+        watches = KVWatches(store.client, fallback: store.exposed.intervals(under: []), log: log)
+        (self.store, self.log, probedKey) = (store, log, Array(key.utf8))
     }
 
+    // MARK: - Queries
+
     func query(
-        _ selection: KVSelection, _ options: BlockingOptions
-    ) async throws(KVClientError) -> Reading {
-        var reading = try await read(selection)
+        _ selection: KVSelection, _ options: BlockingOptions, allowsStale: Bool
+    ) async throws(ConsulError) -> Reading {
+        let query: Query = Query(selection: selection, allowsStale: allowsStale)
+        guard options.index > 0 else { return try await read(query) }
+        let start: NIODeadline = .now()
+        var reading: Reading = try await read(query, after: nil, since: start)
         // An index that is ahead of the store comes from another cluster.
         while options.index <= reading.snapshot.revision {
-            if subscriber != nil, reading.index < options.index {
+            // Patroni compares a key's `ModifyIndex` with the index of the response.
+            let hasOwnIndex: Bool =
+                subscriber == nil && selection.kind == .key && !reading.snapshot.entries.isEmpty
+            if reading.index < options.index,
+                try await differs(reading, selection, at: options.index)
+            {
+                if hasOwnIndex { break }
                 reading.index = index.raise(to: reading.snapshot, selection)
             }
             guard reading.index <= options.index, options.mayWait else {
-                reading.index = max(reading.index, options.index)
+                if !hasOwnIndex { reading.index = max(reading.index, options.index) }
                 break
             }
             await wait(after: reading, selection, options)
-            guard !Task.isCancelled else { continue }
-            let signal = reading.nextChange
-            reading = try await signal.hasFired ? read(selection, after: signal) : read(selection)
+            guard !Task.isCancelled else { break }
+            let signal: ChangeSignal = reading.nextChange
+            reading = try await read(
+                query, after: signal.hasFired ? signal : nil, since: start, expiry: reading.expiry)
         }
         return reading
+    }
+
+    /// Whether a client with a higher index than the result's may have another result: from another
+    /// agent, from before a restore, or from a rollout that has ended without a trace.
+    private func differs(
+        _ reading: Reading, _ selection: KVSelection, at revision: Int64
+    ) async throws(ConsulError) -> Bool {
+        guard subscriber == nil else { return true }
+        do {
+            let earlier: KVSnapshot = try await store.read(
+                selection, revision: revision, isSerializable: reading.staleness != nil)
+            return !KVIndex.areEqual(earlier, reading.snapshot)
+        } catch {
+            guard error.kind == .refused(.outOfRange) else { throw ConsulError(store: error) }
+            return true
+        }
     }
 
     private func wait(
         after reading: Reading, _ selection: KVSelection, _ options: BlockingOptions
     ) async {
+        let snapshot: KVSnapshot = reading.snapshot
+        let livenessKeys: Set<[UInt8]> = snapshot.livenessKeys
+        let isDependent: Bool = !livenessKeys.isEmpty || selection.kind == .sessions
+        if isDependent {
+            dependents[selection, default: Dependents()].count += 1
+            dependents[selection]?.keys = livenessKeys
+            dependents[selection]?.isPolled = Self.isPolled(snapshot)
+        }
+        let membership: KVWatches.Membership = await watches.join(
+            keys: store.intervals(of: selection),
+            reserved: isDependent ? Self.livenessIntervals : [], after: snapshot.revision
+        ) { await self.take($0) }
+        // A member without a leader can lag behind the watches for good.
+        let mayHaveMissed: Bool =
+            membership.hasGap || isDependent && lastEndRevision > snapshot.revision
+        if mayHaveMissed, reading.staleness == nil { signals.fire(selection) }
+        await waitAsSubscriber(after: reading, selection, options)
+        await watches.leave(membership)
+        guard isDependent else { return }
+        dependents[selection]?.count -= 1
+        if dependents[selection]?.count == 0 { dependents[selection] = nil }
+    }
+
+    private static func isPolled(_ snapshot: KVSnapshot) -> Bool {
+        snapshot.entries.count <= maxPolledEntries
+            && snapshot.entries.contains { $0.lock.holder != nil }
+            && snapshot.entries.reduce(0) { $0 + $1.pair.value.count } <= maxPolledBytes
+    }
+
+    private func waitAsSubscriber(
+        after reading: Reading, _ selection: KVSelection, _ options: BlockingOptions
+    ) async {
         let wait: @Sendable () async -> Void = {
-            await reading.nextChange.wait(until: options.deadline)
+            await reading.nextChange.wait(
+                until: min(options.deadline, reading.expiry ?? .distantFuture))
         }
         // An operator would wait in vain for a client to apply a staged key that is hidden from it.
         guard let subscriptions,
@@ -74,97 +178,207 @@ actor KVQueries {
             on: selection, having: reading.snapshot, index: reading.index, wait)
     }
 
-    private func read(_ selection: KVSelection) async throws(KVClientError) -> Reading {
+    // MARK: - Reads
+
+    private func read(_ query: Query) async throws(ConsulError) -> Reading {
+        let (selection, sent) = (query.selection, NIODeadline.now())
         index.note(selection)
-        let nextChange = signals.next(selection)
-        var snapshot = try await store.read(selection)
-        if let subscriber {
-            snapshot.overlay(
-                try await store.stagedValues(selection, as: subscriber, revision: snapshot.revision)
-            )
+        let nextChange: ChangeSignal = signals.next(selection)
+        var confirmed: KVSnapshot?
+        if !query.allowsStale {
+            confirmed = try await store.readSettled(selection, as: subscriber)
+        } else if await reachesLeader() {
+            confirmed = try? await store.readSettled(selection, as: subscriber)
+        }
+        let snapshot: KVSnapshot
+        var staleness: TimeAmount?
+        if let confirmed {
+            snapshot = confirmed
+            contact.confirm(sent: sent, revision: snapshot.revision)
+        } else {
+            snapshot = try await store.readStale(selection, as: subscriber)
+            staleness = contact.staleness(of: snapshot.revision, at: .now()) ?? .nanoseconds(.max)
         }
         return Reading(
-            snapshot: snapshot, index: index.index(of: snapshot, selection), nextChange: nextChange)
+            snapshot: snapshot, index: index.index(of: snapshot, selection), staleness: staleness,
+            nextChange: nextChange,
+            expiry: !query.allowsStale && Self.isPolled(snapshot)
+                ? StoreContact.deadline(forLockReadAt: sent) : nil)
     }
 
-    private func read(
-        _ selection: KVSelection, after signal: ChangeSignal
-    ) async throws(KVClientError) -> Reading {
-        if let shared = reads[selection], shared.after === signal {
-            return try await shared.task.value.get()
+    /// Whether a linearizable read is likely to succeed soon.
+    private func reachesLeader() async -> Bool {
+        guard probeError == nil else { return false }
+        do {
+            _ = try await store.client.confirmLeader(reading: probedKey, timeout: Self.leaderWait)
+            return true
+        } catch {
+            return false
         }
-        let task = Read {
-            defer { if reads[selection]?.after === signal { reads[selection] = nil } }
-            do throws(KVClientError) {
-                return .success(try await read(selection))
-            } catch {
-                return .failure(error)
-            }
-        }
-        reads[selection] = (signal, task)
-        return try await task.value.get()
     }
+
+    /// Reads for a blocking query, which fails as soon as the agent has lost the store.
+    private func read(
+        _ query: Query, after signal: ChangeSignal?, since start: NIODeadline,
+        expiry: NIODeadline? = nil
+    ) async throws(ConsulError) -> Reading {
+        var shared: SharedRead?
+        while true {
+            if let result = shared?.result { return try result.get() }
+            let deadline =
+                query.allowsStale ? .distantFuture : expiry ?? contact.deadline(since: start)
+            guard .now() < deadline, !Task.isCancelled else {
+                throw ConsulError(
+                    .internalServerError,
+                    "no contact with the store's leader for \(StoreContact.limitSeconds) s; "
+                        + "retry, or read with ?stale" + (probeError.map { ": \($0)" } ?? ""))
+            }
+            shared = shared ?? share(query, after: signal)
+            await shared?.finished.wait(until: deadline)
+        }
+    }
+
+    private func share(_ query: Query, after signal: ChangeSignal?) -> SharedRead {
+        if let signal, let shared = reads[query], shared.after === signal { return shared }
+        let shared: SharedRead = SharedRead(after: signal)
+        if signal != nil { reads[query] = shared }
+        Task {
+            do throws(ConsulError) {
+                shared.result = .success(try await read(query))
+            } catch {
+                shared.result = .failure(error)
+            }
+            if reads[query] === shared { reads[query] = nil }
+            shared.finished.fire()
+        }
+        return shared
+    }
+
+    // MARK: - Changes
 
     /// Runs until the task is cancelled.
-    func watch() async {
+    func run() async {
         await withTaskGroup { group in
-            for interval in store.exposed.intervals(under: []) {
-                group.addTask { await self.watch(interval.range) }
-            }
+            group.addTask { await self.keepContact() }
             if let subscriptions {
-                group.addTask { await self.watch(Self.rollouts) }
+                group.addTask { await self.watchRollouts() }
                 group.addTask { await subscriptions.run() }
             }
         }
+        await watches.cancelAll()
     }
 
-    private func watch(_ range: KeyRange) async {
+    private func take(_ notice: KVWatches.Notice) {
+        switch notice {
+        case .gap: signals.fireAll()
+        case .events(let events): for event in events { wake(for: event) }
+        }
+    }
+
+    private func wake(for event: Etcd.Event) {
+        let key: [UInt8] = Array(event.kv.key)
+        let isSession: Bool = key.starts(with: ConsulKeys.sessions)
+        if isSession {
+            for id in [[], Array(key.dropFirst(ConsulKeys.sessions.count))] {
+                signals.fire(KVSelection(key: id, kind: .sessions))
+            }
+        }
+        guard !isSession, !key.starts(with: ConsulKeys.agents) else {
+            guard event.type == .delete else { return }
+            lastEndRevision = max(lastEndRevision, event.kv.modRevision)
+            for (selection, waiting) in dependents where waiting.keys.contains(key) {
+                signals.fire(selection)
+            }
+            return
+        }
+        switch Rollout.Place(key) {
+        // A change of a rollout moves no index by itself: it may not select this node.
+        case .record(let prefix), .refusal(let prefix, _):
+            signals.fireAll { $0.key.starts(with: prefix) || prefix.starts(with: $0.key) }
+        case .value(let target):
+            for selection in index.selections(containing: target) { signals.fire(selection) }
+        case nil: for selection in index.selections(containing: key) { signals.fire(selection) }
+        }
+    }
+
+    private func watchRollouts() async {
         while !Task.isCancelled {
-            let watch = store.client.watch(WatchOptions(range))
+            let watch: Watch = store.client.watch(WatchOptions(.prefix(ReservedKeys.rollouts)))
             do throws(KVClientError) {
-                try await follow(watch)
+                following: while true {
+                    switch try await watch.next() {
+                    // Changes before the watch was established may have been missed.
+                    case .established: take(.gap)
+                    case .events(let events, _): take(.events(events))
+                    case .compacted: break following
+                    case .progress, .interrupted: break
+                    }
+                }
             } catch {
                 if !Task.isCancelled {
-                    let effect: String =
-                        range == Self.rollouts
-                        ? "rollouts, so KV queries may get only stable values"
-                        : "keys, so blocking KV queries fall back to polling"
-                    log.error("cannot watch \(effect): \(error)")
+                    log.error(
+                        "cannot watch rollouts, so KV queries may get only stable values: \(error)")
                 }
                 signals.fireAll()
-                try? await Task.sleep(for: Self.retryInterval)
+                try? await Task.sleep(for: Self.rolloutRetryInterval)
             }
             await watch.cancel()
         }
     }
 
-    /// A change of a rollout moves no index by itself: it may not select this node.
-    private func wake(for key: [UInt8], at revision: Int64) {
-        switch Rollout.Place(key) {
-        case .record(let prefix), .refusal(let prefix, _):
-            signals.fireAll { $0.key.starts(with: prefix) || prefix.starts(with: $0.key) }
-        case .value(let target):
-            for selection in index.selections(containing: target) { signals.fire(selection) }
-        case nil:
-            for selection in index.changed(key, at: revision) { signals.fire(selection) }
-        }
+    // MARK: - Contact
+
+    /// Probes the store, and wakes the queries when it is lost, regained or replaced.
+    private func keepContact() async {
+        var clusterID: UInt64?
+        var nextLoss: NIODeadline = .now()
+        repeat {
+            let sent: NIODeadline = .now()
+            // A probe ends with the deadline, so that queries fail on time.
+            let left: TimeAmount = max(contact.deadline(), nextLoss) - sent
+            do throws(KVClientError) {
+                let header: Etcd.ResponseHeader? = try await store.client.confirmLeader(
+                    reading: probedKey,
+                    timeout: Duration(
+                        left > .zero ? min(left, Self.probeTimeout) : Self.probeTimeout))
+                let isReplaced: Bool =
+                    header.map { $0.clusterID != clusterID ?? $0.clusterID } ?? false
+                if isReplaced { await forgetCluster() }
+                if isReplaced || probeError != nil { signals.fireAll() }
+                (clusterID, probeError) = (header?.clusterID ?? clusterID, nil)
+                contact.confirm(sent: sent, revision: header?.revision ?? .max)
+                for (selection, waiting) in dependents where waiting.isPolled {
+                    signals.fire(selection)
+                }
+            } catch {
+                probeError = error
+                if .now() >= max(contact.deadline(), nextLoss) {
+                    // Queries with `?stale` go on, and find out whether a member is left.
+                    nextLoss = .now() + .seconds(StoreContact.limitSeconds)
+                    signals.fireAll()
+                }
+            }
+            await watches.cancelIdle()
+        } while (try? await Task.sleep(
+            for: probeError == nil ? Self.probeInterval : Self.failedProbeInterval)) != nil
     }
 
-    /// Returns when the watch's revision has been compacted.
-    private func follow(_ watch: Watch) async throws(KVClientError) {
-        var isEstablished = false
-        while true {
-            switch try await watch.next() {
-            case .established where !isEstablished:
-                // Changes before the watch was established may have been missed.
-                isEstablished = true
-                index.reset()
-                signals.fireAll()
-            case .events(let events, _):
-                for event in events { wake(for: Array(event.kv.key), at: event.kv.modRevision) }
-            case .compacted: return
-            case .established, .progress, .interrupted: break
-            }
+    /// After a restore, the revisions of the previous cluster mean nothing.
+    private func forgetCluster() async {
+        index.reset()
+        (contact, lastEndRevision) = (StoreContact(), 0)
+        await watches.cancelAll()
+    }
+}
+
+extension HTTPReply {
+    /// Adds the headers of a read from the store.
+    func indexed(_ reading: KVQueries.Reading) -> HTTPReply {
+        var response: HTTPReply = indexed(reading.index, hasLeader: reading.staleness == nil)
+        if let staleness = reading.staleness {
+            response.headers.replaceOrAdd(
+                name: "X-Consul-LastContact", value: String(staleness.nanoseconds / 1_000_000))
         }
+        return response
     }
 }

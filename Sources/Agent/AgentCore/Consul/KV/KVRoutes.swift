@@ -4,16 +4,17 @@ import NIOCore
 
 /// The routes below `/v1/kv/`.
 struct KVRoutes: Sendable {
-    private static let maxValueBytes: Int = 512 << 10
+    private static let maxBodyBytes: Int = 512 << 10
+    static let denial: String =
+        "Permission denied: the key is reserved, or outside of every --consul-kv-prefix"
 
-    let store: KVStore
+    let sessions: SessionStore
     let queries: KVQueries
+
+    private var store: KVStore { sessions.keys }
 
     func respond(to request: ConsulRequest, key: [UInt8]) async throws(ConsulError) -> HTTPReply {
         try request.require(.GET, .PUT, .DELETE)
-        guard !request.has("acquire"), !request.has("release") else {
-            throw .unsupported("sessions and locks; use etcd's lock API")
-        }
         let isRead = request.head.method == .GET
         let kind: KVSelection.Kind =
             if isRead, request.has("keys") {
@@ -22,32 +23,16 @@ struct KVRoutes: Sendable {
         let selection = KVSelection(key: key, kind: kind)
         try checkExposed(selection)
         guard isRead else { return try await write(request, selection) }
-        let options = try BlockingOptions(request)
-        let reading = try await Self.onStore { try await queries.query(selection, options) }
-        return Self.response(reading.snapshot, selection, request).indexed(reading.index)
+        let reading = try await queries.query(
+            selection, BlockingOptions(request), allowsStale: request.has("stale"))
+        return Self.response(reading.snapshot, selection, request).indexed(reading)
     }
 
     private func checkExposed(_ selection: KVSelection) throws(ConsulError) {
         let (key, isKey) = (selection.key, selection.kind == .key)
         guard !isKey || !key.isEmpty else { throw ConsulError(.badRequest, "Missing key name") }
         guard isKey ? store.exposed.contains(key) : !store.exposed.intervals(under: key).isEmpty
-        else {
-            throw ConsulError(
-                .forbidden,
-                "Permission denied: the key is reserved, or outside of every --consul-kv-prefix")
-        }
-    }
-
-    private static func onStore<Value>(
-        _ call: () async throws -> Value
-    ) async throws(ConsulError) -> Value {
-        do {
-            return try await call()
-        } catch let error as KVClientError {
-            throw ConsulError(store: error)
-        } catch {
-            throw ConsulError(.internalServerError, "\(error)")
-        }
+        else { throw ConsulError(.forbidden, Self.denial) }
     }
 
     // MARK: - Reads
@@ -71,7 +56,7 @@ struct KVRoutes: Sendable {
                     "X-Content-Type-Options": "nosniff", "Content-Security-Policy": "sandbox",
                 ],
                 body: ByteBuffer(bytes: first.pair.value))
-        case .key, .tree: return HTTPReply(.array(snapshot.entries.map(json)))
+        case .key, .tree, .sessions: return HTTPReply(.array(snapshot.entries.map { $0.json() }))
         }
     }
 
@@ -89,39 +74,53 @@ struct KVRoutes: Sendable {
         return names.map { String(decoding: $0, as: UTF8.self) }
     }
 
-    private static func json(_ pair: Etcd.KeyValue, flags: UInt64) -> JSON {
-        .object([
-            ("LockIndex", .integer(0)), ("Key", .string(pair.keyText)), ("Flags", .unsigned(flags)),
-            ("Value", pair.value.isEmpty ? .null : .base64(pair.value)),
-            ("CreateIndex", .integer(pair.createRevision)),
-            ("ModifyIndex", .integer(pair.modRevision)),
-        ])
-    }
-
     // MARK: - Writes
+
+    static func checkSize(_ request: ConsulRequest) throws(ConsulError) {
+        guard request.body.count <= maxBodyBytes else {
+            throw ConsulError(
+                .payloadTooLarge, "Request body too large, max size: \(maxBodyBytes) bytes")
+        }
+    }
 
     private func write(
         _ request: ConsulRequest, _ selection: KVSelection
     ) async throws(ConsulError) -> HTTPReply {
-        let cas = try Self.number("cas", request).map { Int64(clamping: $0) }
-        let flags = try Self.number("flags", request) ?? 0
-        guard cas == nil || selection.kind == .key else {
-            throw ConsulError(.badRequest, "Conflicting flags: cas and recurse")
-        }
-        guard request.body.count <= Self.maxValueBytes else {
-            throw ConsulError(
-                .payloadTooLarge, "Request body too large, max size: \(Self.maxValueBytes) bytes")
-        }
-        let succeeded = try await Self.onStore {
-            if request.head.method == .PUT {
-                return try await store.put(selection.key, request.body, flags: flags, cas: cas)
+        let operation: KVOperation = try Self.operation(request, selection)
+        try Self.checkSize(request)
+        var succeeded: Bool = true
+        if case .failure(let failures) = try await sessions.transact([operation]) {
+            if let error = failures.all.first(where: \.isError) {
+                throw ConsulError(.internalServerError, error.message)
             }
-            if selection.kind == .key { return try await store.delete(selection.key, cas: cas) }
-            try await store.deleteTree(selection.key)
-            return true
+            succeeded = false
         }
         // Some clients compare the whole body with `true`.
         return HTTPReply(body: ByteBuffer(string: String(succeeded)))
+    }
+
+    private static func operation(
+        _ request: ConsulRequest, _ selection: KVSelection
+    ) throws(ConsulError) -> KVOperation {
+        let isPut: Bool = request.head.method == .PUT
+        let modes: [String] = (isPut ? ["cas", "acquire", "release"] : ["cas", "recurse"]).filter(
+            request.has)
+        guard modes.count <= 1 else {
+            throw ConsulError(.badRequest, "Conflicting flags: \(modes.joined(separator: " and "))")
+        }
+        let verb: KVOperation.Verb =
+            switch modes.first {
+            case "cas": isPut ? .cas : .deleteCAS
+            case "acquire": .lock
+            case "release": .unlock
+            case "recurse": .deleteTree
+            default: isPut ? .set : .delete
+            }
+        return KVOperation(
+            verb: verb, key: selection.key, value: request.body,
+            flags: try number("flags", request) ?? 0,
+            index: Int64(clamping: try number("cas", request) ?? 0),
+            session: request["acquire"] ?? request["release"] ?? "")
     }
 
     private static func number(_ name: String, _ request: ConsulRequest) throws(ConsulError)

@@ -1,15 +1,18 @@
+import ConsulRecords
 import EtcdMessages
 import FoundationEssentials
 import KVClient
 import KVRollouts
 
-/// The key or key prefix that a KV request selects.
+/// What a read selects.
 struct KVSelection: Hashable, Sendable {
     enum Kind: CaseIterable, Sendable {
         case key
         case tree
         /// A tree without values.
         case names
+        /// The live session whose ID is `key`, or all of them if it is empty.
+        case sessions
     }
 
     let key: [UInt8]
@@ -18,15 +21,18 @@ struct KVSelection: Hashable, Sendable {
 
 /// The result of a read, at one revision.
 struct KVSnapshot: Sendable {
-    var entries: [(pair: Etcd.KeyValue, flags: UInt64)]
+    var entries: [KVEntry]
     var revision: Int64
+    /// The sessions' and agents' keys whose deletion changes the result.
+    var livenessKeys: Set<[UInt8]>
     /// The entries that a rollout supplies.
     private(set) var staged: StagedValues = StagedValues(revision: 0)
     /// The newest mod revision of the stable values that `staged` hides.
     private(set) var hiddenRevision: Int64 = 0
 
-    init(entries: [(pair: Etcd.KeyValue, flags: UInt64)], revision: Int64) {
+    init(entries: [KVEntry], revision: Int64) {
         (self.entries, self.revision) = (entries, revision)
+        livenessKeys = Set(entries.flatMap { $0.lock.holder?.livenessKeys ?? [] })
     }
 
     /// Replaces stable values with staged ones. These have no flags, as after their promotion.
@@ -34,134 +40,232 @@ struct KVSnapshot: Sendable {
         guard !values.pairs.isEmpty else { return }
         staged = values
         var stable = Dictionary(entries.map { ($0.pair.key, $0) }) { $1 }
-        hiddenRevision =
-            values.pairs.compactMap { stable.removeValue(forKey: $0.key)?.pair.modRevision }.max()
-            ?? 0
-        entries = values.overlay(entries.map(\.pair)).map { ($0, stable[$0.key]?.flags ?? 0) }
+        hiddenRevision = values.pairs.compactMap { stable[$0.key]?.pair.modRevision }.max() ?? 0
+        for pair in values.pairs { stable[pair.key]?.flags = 0 }
+        entries = values.overlay(entries.map(\.pair)).map {
+            KVEntry(
+                pair: $0, flags: stable[$0.key]?.flags ?? 0,
+                lock: stable[$0.key]?.lock ?? LockRecord())
+        }
     }
 }
 
-/// Consul's keys in the store. A key and its value are stored as they are. Flags other than 0 are
-/// in a key of their own, and apply only to the version of the key that was written with them.
+/// Reads and writes Consul's keys in the store.
+///
+/// Releases without locks needed no permission for them, so requests that use no session are
+/// repeated without the locks if they are denied.
 struct KVStore: Sendable {
-    private static let flagsPrefix: [UInt8] = Array("martlet/consul/flags/".utf8)
+    /// Where and when a series of requests reads.
+    private struct Cursor {
+        /// The first response sets it if it is 0.
+        var revision: Int64
+        let isSerializable: Bool
+    }
+
     private static let pageSize: Int64 = 1_000
+    /// A read returns after this many, even if further holders have ended meanwhile.
+    private static let maxSettlementRounds: Int = 3
+    private static let maxSettledPerTransaction: Int = 32
 
     let client: KVClient
     let exposed: ExposedKeys
 
-    /// The exposed values that rollouts had staged for a subscriber at a revision.
-    func stagedValues(
-        _ selection: KVSelection, as subscriber: Subscriber, revision: Int64
-    ) async throws(KVClientError) -> StagedValues {
+    /// The exposed keys of a selection.
+    func intervals(of selection: KVSelection) -> [ExposedKeys.Interval] {
+        switch selection.kind {
+        case .key: [ExposedKeys.Interval(start: selection.key, end: selection.key + [0])]
+        case .tree, .names: exposed.intervals(under: selection.key)
+        case .sessions: []
+        }
+    }
+
+    // MARK: - Reads
+
+    /// Reads linearizably, after ending the locks of sessions that have ended.
+    func readSettled(
+        _ selection: KVSelection, as subscriber: Subscriber?
+    ) async throws(ConsulError) -> KVSnapshot {
+        var snapshot: KVSnapshot = try await ConsulError.onStore { try await read(selection) }
+        for _ in 0..<Self.maxSettlementRounds where selection.kind != .sessions {
+            let keys: Set<[UInt8]> = snapshot.livenessKeys
+            let living: StoredKeys = try await ConsulError.onStore { try await existing(keys) }
+            let ended = snapshot.entries.filter { $0.lock.holder.map(living.isAlive) == false }
+            guard !ended.isEmpty else { break }
+            try await settle(ended.map { Array($0.pair.key) })
+            snapshot = try await ConsulError.onStore { try await read(selection) }
+        }
+        return try await overlaid(snapshot, selection, as: subscriber, isSerializable: false)
+    }
+
+    /// Reads what one member has, which needs no leader.
+    func readStale(
+        _ selection: KVSelection, as subscriber: Subscriber?
+    ) async throws(ConsulError) -> KVSnapshot {
+        let snapshot: KVSnapshot = try await ConsulError.onStore {
+            try await read(selection, isSerializable: true)
+        }
+        return try await overlaid(snapshot, selection, as: subscriber, isSerializable: true)
+    }
+
+    /// Adds the exposed values that rollouts had staged for a subscriber.
+    private func overlaid(
+        _ stable: KVSnapshot, _ selection: KVSelection, as subscriber: Subscriber?,
+        isSerializable: Bool
+    ) async throws(ConsulError) -> KVSnapshot {
+        guard let subscriber, selection.kind != .sessions else { return stable }
         // `KVQueries` logs a missing permission when its watch of the rollouts is rejected.
-        var staged: StagedValues = try await client.stagedValues(
-            in: selection.kind == .key ? .key(selection.key) : .prefix(selection.key),
-            as: subscriber, revision: revision, rolloutsDenied: { _ in })
+        var staged: StagedValues = try await ConsulError.onStore {
+            try await client.stagedValues(
+                in: selection.kind == .key ? .key(selection.key) : .prefix(selection.key),
+                as: subscriber, revision: stable.revision, isSerializable: isSerializable,
+                rolloutsDenied: { _ in })
+        }
         staged.removeAll { !exposed.contains($0) }
-        return staged
+        var snapshot: KVSnapshot = stable
+        snapshot.overlay(staged)
+        return snapshot
     }
 
-    /// Reads the stable values of a selection linearizably.
-    func read(_ selection: KVSelection) async throws(KVClientError) -> KVSnapshot {
-        if selection.kind == .key {
-            let response = try await client.readTogether([
-                .key(selection.key), .key(Self.flagsPrefix + selection.key),
-            ])
-            let found = response.responses.map(\.responseRange.kvs)
-            return Self.join(found.first ?? [], flags: found.last ?? [], response.header.revision)
-        }
-        var revision: Int64 = 0
-        var (pairs, flags): ([Etcd.KeyValue], [Etcd.KeyValue]) = ([], [])
-        for interval in exposed.intervals(under: selection.key) {
-            pairs += try await scan(interval.range, keysOnly: selection.kind == .names, &revision)
-            guard selection.kind == .tree else { continue }
-            let range = interval.shifted(under: Self.flagsPrefix).range
-            flags += try await scan(range, keysOnly: false, &revision)
-        }
-        return Self.join(pairs, flags: flags, revision)
-    }
-
-    /// Reads at `revision`, which the first read sets.
-    private func scan(
-        _ range: KeyRange, keysOnly: Bool, _ revision: inout Int64
-    ) async throws(KVClientError) -> [Etcd.KeyValue] {
-        var request = Etcd.RangeRequest.keys(range)
-        (request.limit, request.revision, request.keysOnly) = (Self.pageSize, revision, keysOnly)
-        var pairs: [Etcd.KeyValue] = []
+    /// Reads the stable values of a selection, and its locks as they are stored.
+    func read(
+        _ selection: KVSelection, revision: Int64 = 0, isSerializable: Bool = false
+    ) async throws(KVClientError) -> KVSnapshot {
+        let cursor: Cursor = Cursor(revision: revision, isSerializable: isSerializable)
+        guard selection.kind != .sessions else { return try await sessions(selection.key, cursor) }
+        let flags: [[UInt8]] = selection.kind == .names ? [] : [ConsulKeys.flags]
         do {
-            try await client.pages(request) { page in
-                pairs += page.kvs
-                if revision == 0 { revision = page.header.revision }
-            }
+            return try await read(selection, families: flags + [ConsulKeys.locks], cursor)
         } catch {
-            throw error as? KVClientError ?? KVClientError(.cancelled, cause: "\(error)")
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            return try await read(selection, families: flags, cursor)
+        }
+    }
+
+    private func read(
+        _ selection: KVSelection, families: [[UInt8]], _ start: Cursor
+    ) async throws(KVClientError) -> KVSnapshot {
+        var cursor: Cursor = start
+        var (pairs, parts): ([Etcd.KeyValue], StoredKeys) = ([], StoredKeys())
+        if selection.kind == .key {
+            parts.add(try await get(([[]] + families).map { $0 + selection.key }, &cursor))
+            pairs = parts[selection.key].map { [$0] } ?? []
+        } else {
+            for interval in intervals(of: selection) {
+                pairs += try await scan(interval.range, keysOnly: selection.kind == .names, &cursor)
+                for family in families {
+                    parts.add(try await scan(interval.shifted(under: family).range, &cursor))
+                }
+            }
+        }
+        return KVSnapshot(entries: pairs.map(parts.entry), revision: cursor.revision)
+    }
+
+    private func sessions(_ id: [UInt8], _ start: Cursor) async throws(KVClientError) -> KVSnapshot
+    {
+        var cursor: Cursor = start
+        let range: KeyRange =
+            id.isEmpty ? .prefix(ConsulKeys.sessions) : .key(ConsulKeys.sessions + id)
+        let pairs: [Etcd.KeyValue] = try await scan(range, &cursor)
+        let agents: [[UInt8]?] = pairs.map { SessionRecord($0).agent.map(ConsulKeys.agent) }
+        let living: StoredKeys = StoredKeys(
+            try await get(Array(Set(agents.compactMap { $0 })), &cursor))
+        var snapshot: KVSnapshot = KVSnapshot(
+            entries: zip(pairs, agents).filter { $1.map { living[$0] != nil } ?? true }
+                .map { KVEntry(pair: $0.0) }, revision: cursor.revision)
+        snapshot.livenessKeys = Set(living.pairs.keys)
+        return snapshot
+    }
+
+    /// Those of the keys that exist.
+    func existing(_ keys: Set<[UInt8]>) async throws(KVClientError) -> StoredKeys {
+        var cursor: Cursor = Cursor(revision: 0, isSerializable: false)
+        return StoredKeys(try await get(Array(keys), &cursor))
+    }
+
+    private func get(
+        _ keys: [[UInt8]], _ cursor: inout Cursor
+    ) async throws(KVClientError) -> [Etcd.KeyValue] {
+        var pairs: [Etcd.KeyValue] = []
+        for start in stride(from: 0, to: keys.count, by: Etcd.TxnRequest.maxOperations) {
+            var request: Etcd.TxnRequest = Etcd.TxnRequest()
+            request.success = keys[start...].prefix(Etcd.TxnRequest.maxOperations).map { key in
+                var operation: Etcd.RequestOp = .read(.key(key))
+                operation.requestRange.revision = cursor.revision
+                operation.requestRange.serializable = cursor.isSerializable
+                return operation
+            }
+            let response: Etcd.TxnResponse = try await client.txn(request)
+            pairs += response.ranges.flatMap(\.kvs)
+            if cursor.revision == 0 { cursor.revision = response.header.revision }
         }
         return pairs
     }
 
-    private static func join(
-        _ pairs: [Etcd.KeyValue], flags: [Etcd.KeyValue], _ revision: Int64
-    ) -> KVSnapshot {
-        let byKey = Dictionary(flags.map { (Data($0.key.dropFirst(flagsPrefix.count)), $0) }) { $1 }
-        let entries = pairs.map { pair -> (Etcd.KeyValue, UInt64) in
-            guard let flags = byKey[pair.key], flags.modRevision == pair.modRevision else {
-                return (pair, 0)
+    private func scan(
+        _ range: KeyRange, keysOnly: Bool = false, _ cursor: inout Cursor
+    ) async throws(KVClientError) -> [Etcd.KeyValue] {
+        var request = Etcd.RangeRequest.keys(range)
+        (request.limit, request.keysOnly) = (Self.pageSize, keysOnly)
+        (request.revision, request.serializable) = (cursor.revision, cursor.isSerializable)
+        var scan: RangeScan = RangeScan(client, request, mayStream: false)
+        var pairs: [Etcd.KeyValue] = []
+        while let page = try await scan.next() { pairs += page }
+        cursor.revision = scan.request.revision
+        return pairs
+    }
+
+    // MARK: - Writes
+
+    /// Runs operations on exposed keys atomically. An unknown outcome is an error, never a failure.
+    func transact(
+        _ operations: [KVOperation], likelyAgent: String? = nil
+    ) async throws(ConsulError) -> Result<[KVEvaluation.Result], KVFailures> {
+        let outcome: ConsulTransaction.Outcome = try await ConsulError.onStore {
+            do throws(KVClientError) {
+                return try await run(
+                    ConsulTransaction(operations, exposed: exposed, likelyAgent: likelyAgent))
+            } catch {
+                guard error.kind == .refused(.permissionDenied),
+                    !operations.contains(where: { $0.verb.usesSession || $0.verb == .settle })
+                else { throw error }
+                return try await run(
+                    ConsulTransaction(operations, exposed: exposed, readsLocks: false))
             }
-            return (pair, UInt64(flags.valueText) ?? 0)
         }
-        return KVSnapshot(entries: entries, revision: revision)
+        switch outcome {
+        case .succeeded(let results): return .success(results)
+        case .failed(let failures): return .failure(KVFailures(all: failures))
+        case .tooLarge:
+            throw ConsulError(
+                .payloadTooLarge,
+                "the transaction involves too many locks or trees, or its trees have more than "
+                    + "\(ConsulTransaction.maxTreeKeys) keys; split it")
+        case .contended:
+            throw ConsulError(
+                .internalServerError, "other clients keep changing these keys; retry the request")
+        }
     }
 
-    /// Returns false if the key's modify index is not `cas`, where 0 means absent.
-    func put(
-        _ key: [UInt8], _ value: [UInt8], flags: UInt64, cas: Int64?
-    ) async throws(KVClientError) -> Bool {
-        let current = try await read(KVSelection(key: key, kind: .key)).entries.first
-        if let cas, cas != current?.pair.modRevision ?? 0 { return false }
-        // As in Consul, a write that changes nothing wakes no blocking query.
-        if let current, current.flags == flags, current.pair.value.elementsEqual(value) {
-            return true
+    /// Ends those of the keys' locks whose sessions have ended.
+    func settle(_ keys: [[UInt8]]) async throws(ConsulError) {
+        for start in stride(from: 0, to: keys.count, by: Self.maxSettledPerTransaction) {
+            let batch: ArraySlice<[UInt8]> = keys[start...].prefix(Self.maxSettledPerTransaction)
+            _ = try await transact(batch.map { KVOperation(verb: .settle, key: $0) })
         }
-        let flagsKey = Self.flagsPrefix + key
-        var operations = [Etcd.RequestOp.put(key, value)]
-        if flags != 0 {
-            operations.append(Etcd.RequestOp.put(flagsKey, Array(String(flags).utf8)))
-        } else if current?.flags ?? 0 != 0 {
-            operations.append(Etcd.RequestOp.deletion(.key(flagsKey)))
-        }
-        return try await commit(operations, ifModified: cas, key).succeeded
     }
 
-    /// Returns false if the key exists with another modify index than `cas`.
-    func delete(_ key: [UInt8], cas: Int64?) async throws(KVClientError) -> Bool {
-        let deletions = [key, Self.flagsPrefix + key].map { Etcd.RequestOp.deletion(.key($0)) }
-        let response = try await commit(deletions, ifModified: cas, key)
-        return response.succeeded || response.responses.first?.responseRange.count == 0
-    }
-
-    func deleteTree(_ prefix: [UInt8]) async throws(KVClientError) {
-        let deletions = exposed.intervals(under: prefix).flatMap {
-            [
-                Etcd.RequestOp.deletion($0.range),
-                Etcd.RequestOp.deletion($0.shifted(under: Self.flagsPrefix).range),
-            ]
+    private func run(_ initial: ConsulTransaction) async throws(KVClientError)
+        -> ConsulTransaction.Outcome
+    {
+        var transaction: ConsulTransaction = initial
+        var step: ConsulTransaction.Step = transaction.start()
+        while true {
+            switch step {
+            case .send(let request): step = transaction.received(try await client.txn(request))
+            case .grant(let seconds):
+                step = transaction.granted(try await client.leaseGrant(ttlSeconds: seconds).id)
+            case .finish(let outcome): return outcome
+            }
         }
-        _ = try await commit(deletions, ifModified: nil, prefix)
-    }
-
-    /// If the condition fails, the response counts the key instead.
-    private func commit(
-        _ operations: [Etcd.RequestOp], ifModified revision: Int64?, _ key: [UInt8]
-    ) async throws(KVClientError) -> Etcd.TxnResponse {
-        var request = Etcd.TxnRequest()
-        request.success = operations
-        if let revision {
-            var count = Etcd.RequestOp()
-            count.requestRange = .keys(.key(key))
-            count.requestRange.countOnly = true
-            (request.compare, request.failure) = ([.unchanged(key, since: revision)], [count])
-        }
-        return try await client.txn(request)
     }
 }

@@ -1,0 +1,91 @@
+import ConsulRecords
+import KVClient
+
+/// The guarded writes that take the store from the keys that were read to their next state.
+struct KVCommit {
+    /// After its agent's lease has expired, a lock stays unavailable at least this long, whatever
+    /// the agent's `--ttl`. That covers a late response to the holder, and the failure of its next
+    /// query.
+    static let agentLossDelaySeconds: Int64 = 2 * StoreContact.limitSeconds
+
+    private(set) var guards: [Etcd.Compare] = []
+    private(set) var writes: [Etcd.RequestOp] = []
+
+    /// Writes each key's final state once, because the store rejects a second write of a key.
+    ///
+    /// - Parameter families: the prefixes under which a key has its parts.
+    init(
+        _ evaluation: KVEvaluation, on stored: StoredKeys, exposed: ExposedKeys,
+        families: [[UInt8]]
+    ) {
+        let keys: [[UInt8]] = evaluation.entries.keys.sorted { $0.lexicographicallyPrecedes($1) }
+        for key in keys {
+            let (old, new) = (stored.entry(key), evaluation.entries[key] ?? nil)
+            if old == new || evaluation.observed.contains(key) {
+                guards.append(stored.unchanged(key))
+                // Only the end of a holder changes a lock without writing its key.
+                if old?.lock.holder != nil {
+                    guards.append(stored.unchanged(ConsulKeys.locks + key))
+                }
+            } else if new != nil {
+                // Plain writes of a key do not conflict with each other.
+                guards.append(.created(key, at: old?.pair.createRevision ?? 0))
+            }
+            guard old != new else { continue }
+            if let new {
+                put(new, over: old)
+            } else {
+                writes += families.map { .deletion(.key($0 + key)) }
+            }
+        }
+        guards += evaluation.conditions.sorted { $0.lexicographicallyPrecedes($1) }
+            .map(stored.unchanged)
+        for interval in Set(evaluation.deletedTrees.flatMap(exposed.intervals)) {
+            for part in interval.removing(keys) {
+                writes += families.map { .deletion(part.shifted(under: $0).range) }
+            }
+        }
+    }
+
+    private mutating func put(_ new: KVEntry, over old: KVEntry?) {
+        let key: [UInt8] = Array(new.pair.key)
+        writes.append(.put(key, Array(new.pair.value)))
+        if new.flags != 0 {
+            writes.append(.put(ConsulKeys.flags + key, Array(String(new.flags).utf8)))
+        } else if old?.flags ?? 0 != 0 {
+            writes.append(.deletion(.key(ConsulKeys.flags + key)))
+        }
+        // A plain write is not guarded against a change of the holder, so it leaves the record.
+        if new.lock != LockRecord(holder: old?.lock.holder) {
+            writes.append(.put(ConsulKeys.locks + key, new.lock.bytes))
+        }
+    }
+
+    /// Ends the locks of sessions that have ended, and starts their delays at the same revision.
+    ///
+    /// A release leaves the key itself alone, so it keeps its flags and no validation rule applies.
+    ///
+    /// - Parameter leases: a new lease for each `delaySeconds` of the entries.
+    init(settling entries: [KVEntry], on stored: StoredKeys, leases: [Int64: Int64]) {
+        for entry in entries {
+            let key: [UInt8] = Array(entry.pair.key)
+            guards += [key, ConsulKeys.locks + key].map(stored.unchanged)
+            if entry.lock.holder?.deletesKey == true {
+                writes += [[], ConsulKeys.flags, ConsulKeys.locks].map { .deletion(.key($0 + key)) }
+            } else {
+                writes.append(
+                    .put(ConsulKeys.locks + key, LockRecord(index: entry.lock.index).bytes))
+            }
+            if let lease = leases[Self.delaySeconds(of: entry, on: stored)] {
+                writes.append(.put(ConsulKeys.delays + key, [], lease: lease))
+            }
+        }
+    }
+
+    /// The lock delay that follows the end of an entry's holder.
+    static func delaySeconds(of entry: KVEntry, on stored: StoredKeys) -> Int64 {
+        guard let holder = entry.lock.holder else { return 0 }
+        let hasLostAgent: Bool = holder.agent.map { stored[ConsulKeys.agent($0)] == nil } ?? false
+        return max(holder.delaySeconds, hasLostAgent ? agentLossDelaySeconds : 0)
+    }
+}

@@ -1,0 +1,70 @@
+import KVClient
+import KVRollouts
+import Logging
+
+/// The routes whose state is all in the store: keys, transactions and sessions.
+struct StoreRoutes: Sendable {
+    private let queries: KVQueries
+    private let keys: KVRoutes
+    private let transactions: TxnRoute
+    private let sessions: SessionRoutes
+    private let sweeper: SessionSweeper
+
+    init(
+        _ client: KVClient, _ settings: AgentSettings, _ access: ConsulAccess,
+        registrar: Registrar, log: Logger, checkStatuses: @escaping SessionChecks.Statuses
+    ) {
+        let node: String = settings.machine.node
+        let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
+        let exposed: ExposedKeys = ExposedKeys(
+            allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
+        let store: KVStore = KVStore(client: client, exposed: exposed)
+        let subscriber: Subscriber? =
+            access.servesRollouts ? Subscriber(name: node, labels: settings.labels) : nil
+        let sessionStore: SessionStore = SessionStore(
+            store, node: node, instances: settings.instances, registrar: registrar)
+        queries = KVQueries(store, as: subscriber, probing: settings.instances.prefix, log: log)
+        keys = KVRoutes(sessions: sessionStore, queries: queries)
+        transactions = TxnRoute(sessions: sessionStore)
+        sessions = SessionRoutes(
+            sessions: sessionStore,
+            checks: SessionChecks(sessionStore, log: log, statuses: checkStatuses), queries: queries
+        )
+        sweeper = SessionSweeper(sessions: sessionStore, log: log)
+    }
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        await withTaskGroup { group in
+            group.addTask { await queries.run() }
+            group.addTask { await sessions.checks.run() }
+            group.addTask { await sweeper.run() }
+        }
+    }
+
+    /// Nil if the path is none of these routes.
+    func respond(to request: ConsulRequest) async throws(ConsulError) -> HTTPReply? {
+        if request.path.starts(with: "kv/".utf8) {
+            return try await keys.respond(to: request, key: Array(request.path.dropFirst(3)))
+        }
+        let path: String = String(decoding: request.path, as: UTF8.self)
+        if path == "txn" { return try await transactions.respond(to: request) }
+        guard let rest = path.suffix(after: "session/") else { return nil }
+        return try await sessions.respond(to: request, path: rest)
+    }
+}
+
+extension ConsulError {
+    /// Runs requests to the store, and translates their errors.
+    static func onStore<Value>(
+        isolation: isolated (any Actor)? = #isolation, _ call: () async throws -> Value
+    ) async throws(ConsulError) -> Value {
+        do {
+            return try await call()
+        } catch let error as KVClientError {
+            throw ConsulError(store: error)
+        } catch {
+            throw error as? ConsulError ?? ConsulError(.internalServerError, "\(error)")
+        }
+    }
+}

@@ -1,0 +1,98 @@
+import JSONCoding
+
+/// The route `/v1/txn`, for keys.
+struct TxnRoute: Sendable {
+    private static let maxOperations: Int = 64
+    private static let otherTargets: [String] = ["Node", "Service", "Check"]
+
+    let sessions: SessionStore
+
+    private var store: KVStore { sessions.keys }
+
+    func respond(to request: ConsulRequest) async throws(ConsulError) -> HTTPReply {
+        try request.require(.PUT)
+        try KVRoutes.checkSize(request)
+        let operations: [KVOperation] = try Self.operations(in: request.body)
+        let rejections: [KVFailure] = operations.enumerated().compactMap { position, operation in
+            rejection(of: operation).map { KVFailure(position: position, message: $0) }
+        }
+        let outcome: Result<[KVEvaluation.Result], KVFailures> =
+            rejections.isEmpty
+            ? try await sessions.transact(operations)
+            : .failure(KVFailures(all: rejections))
+        return Self.response(outcome, isRead: !operations.contains(where: \.verb.writes))
+    }
+
+    private func rejection(of operation: KVOperation) -> String? {
+        if operation.key.isEmpty, operation.verb != .deleteTree { return "Must provide key" }
+        let isExposed: Bool =
+            operation.verb.isTree
+            ? !store.exposed.intervals(under: operation.key).isEmpty
+            : store.exposed.contains(operation.key)
+        return isExposed ? nil : KVRoutes.denial
+    }
+
+    private static func operations(in body: [UInt8]) throws(ConsulError) -> [KVOperation] {
+        let nodes: [JSONNode] = try RequestFields.elements(RequestFields.parse(body), "the body")
+        guard nodes.count <= maxOperations else {
+            throw ConsulError(
+                .payloadTooLarge,
+                "Transaction contains too many operations (\(nodes.count) > \(maxOperations))")
+        }
+        var operations: [KVOperation] = []
+        for node in nodes {
+            let targets = try RequestFields(
+                node, "an operation", known: ["kv", "node", "service", "check"])
+            if let target = otherTargets.first(where: { targets[$0] != nil }) {
+                throw .unsupported("\(target) operations in a transaction")
+            }
+            if let keyOperation = targets["KV"] { operations.append(try operation(keyOperation)) }
+        }
+        return operations
+    }
+
+    private static func operation(_ node: JSONNode) throws(ConsulError) -> KVOperation {
+        let fields = try RequestFields(
+            node, "KV",
+            known: ["verb", "key", "value", "flags", "index", "session", "namespace", "partition"])
+        guard let value = Base64.decode(try fields.bytes("Value") ?? []) else {
+            throw RequestFields.invalid("Value must be in base64")
+        }
+        return KVOperation(
+            verb: KVOperation.Verb(try fields.string("Verb") ?? ""),
+            key: try fields.bytes("Key") ?? [], value: value,
+            flags: try fields.unsigned("Flags") ?? 0,
+            index: Int64(clamping: try fields.unsigned("Index") ?? 0),
+            session: try fields.string("Session") ?? "")
+    }
+
+    private static func response(
+        _ outcome: Result<[KVEvaluation.Result], KVFailures>, isRead: Bool
+    ) -> HTTPReply {
+        var (results, errors): (JSON, JSON) = (.null, .null)
+        var response: HTTPReply = HTTPReply()
+        switch outcome {
+        case .success(let entries):
+            results = .array(
+                entries.map { .object([("KV", $0.entry.json(withValue: $0.hasValue))]) })
+        case .failure(let failures):
+            response.status = .conflict
+            errors = .array(
+                failures.all.map {
+                    .object([
+                        ("OpIndex", .integer(Int64($0.position))), ("What", .string($0.message)),
+                    ])
+                })
+        }
+        var fields: [(String, JSON)] = [("Results", results), ("Errors", errors)]
+        if isRead {
+            fields += [
+                ("Index", .integer(0)), ("LastContact", .integer(0)), ("KnownLeader", .bool(true)),
+                ("ConsistencyLevel", .string("")),
+            ]
+            response.headers = ["X-Consul-KnownLeader": "true", "X-Consul-LastContact": "0"]
+        }
+        response.body = HTTPReply(.object(fields)).body
+        return response
+    }
+}

@@ -1,0 +1,82 @@
+import ConsulRecords
+import JSONCoding
+import KVClient
+import NIOCore
+
+/// The routes below `/v1/session/`.
+struct SessionRoutes: Sendable {
+    let sessions: SessionStore
+    let checks: SessionChecks
+    let queries: KVQueries
+
+    func respond(to request: ConsulRequest, path: String) async throws(ConsulError) -> HTTPReply {
+        guard !sessions.keys.exposed.intervals(under: []).isEmpty else {
+            throw ConsulError(
+                .forbidden, "Permission denied: sessions need a --consul-kv-prefix other than none")
+        }
+        let action: Substring = path.prefix { $0 != "/" }
+        let argument: String = String(path[action.endIndex...].dropFirst())
+        switch action {
+        case "create" where argument.isEmpty:
+            try request.require(.PUT)
+            let body = try SessionBody(request.body, id: SessionID.random(), node: sessions.node)
+            try await checks.create(body)
+            return HTTPReply(.object([("ID", .string(body.record.id))]))
+        case "renew":
+            try request.require(.PUT)
+            let id: String = try Self.id(argument)
+            guard let pair = try await ConsulError.onStore({ try await sessions.renew(id) }) else {
+                throw ConsulError(.notFound, "Session id '\(argument)' not found")
+            }
+            return Self.response([pair])
+        case "destroy":
+            try request.require(.PUT)
+            try await sessions.destroy(Self.id(argument))
+            return HTTPReply(body: ByteBuffer(string: "true"))
+        case "info": return try await read(request, id: Self.id(argument))
+        case "list" where argument.isEmpty: return try await read(request)
+        case "node":
+            guard !argument.isEmpty else { throw ConsulError(.badRequest, "Missing node name") }
+            return try await read(request, node: argument.lowercased())
+        default: throw .unsupported("\(ConsulRequest.root)session/\(path)")
+        }
+    }
+
+    private static func id(_ text: String) throws(ConsulError) -> String {
+        guard !text.isEmpty else { throw ConsulError(.badRequest, "Missing session") }
+        guard let id = SessionID.canonical(text) else {
+            throw ConsulError(.internalServerError, SessionID.problem)
+        }
+        return id
+    }
+
+    private func read(
+        _ request: ConsulRequest, id: String = "", node: String? = nil
+    ) async throws(ConsulError) -> HTTPReply {
+        try request.require(.GET)
+        let reading: KVQueries.Reading = try await queries.query(
+            KVSelection(key: Array(id.utf8), kind: .sessions), BlockingOptions(request),
+            allowsStale: request.has("stale"))
+        return Self.response(reading.snapshot.entries.map(\.pair), node: node).indexed(reading)
+    }
+
+    /// Encodes one session at a time, because a list can be long.
+    private static func response(_ pairs: [Etcd.KeyValue], node: String? = nil) -> HTTPReply {
+        var body: [UInt8] = [UInt8(ascii: "[")]
+        for pair in pairs {
+            let record: SessionRecord = SessionRecord(pair)
+            guard node == nil || record.node.lowercased() == node else { continue }
+            let checks: [JSON] = record.serviceChecks.map {
+                .object([("ID", .string($0)), ("Namespace", .string(""))])
+            }
+            let others: [(String, JSON)] = [
+                ("ServiceChecks", checks.isEmpty ? .null : .array(checks)),
+                ("CreateIndex", .integer(pair.createRevision)),
+                ("ModifyIndex", .integer(pair.modRevision)),
+            ]
+            if body.count > 1 { body.append(UInt8(ascii: ",")) }
+            JSON.object([("ID", .string(record.id))] + record.fields + others).append(to: &body)
+        }
+        return HTTPReply(body: ByteBuffer(bytes: body + "]\n".utf8))
+    }
+}

@@ -1,0 +1,173 @@
+import ConsulRecords
+import KVClient
+import KVDiscovery
+import NIOCore
+import Synchronization
+
+/// Creates, renews and destroys sessions. All their state is in the store, so any agent can.
+final class SessionStore: Sendable {
+    /// In the whole cluster. Concurrent requests can exceed it by a few.
+    private static let maxSessions: Int64 = 100_000
+    /// How many locks a destroy looks at. The next reader or sweep settles any others.
+    private static let maxScannedLocks: Int64 = 1_000
+    /// How long a request waits for the lease of an agent that is starting.
+    private static let leaseWait: TimeAmount = .seconds(2)
+
+    let keys: KVStore
+    let node: String
+    private let instances: InstanceKeys
+    private let registrar: Registrar
+    /// As of the last creation through this agent.
+    private let sessionCount: Atomic<Int64> = Atomic(SessionStore.maxSessions)
+
+    init(_ keys: KVStore, node: String, instances: InstanceKeys, registrar: Registrar) {
+        (self.keys, self.node, self.instances, self.registrar) = (keys, node, instances, registrar)
+    }
+
+    private var client: KVClient { keys.client }
+
+    /// A new lease gives the agent a new name, so its key never comes back.
+    static func agentName(lease: Int64) -> String { String(lease, radix: 16) }
+
+    /// This agent's lease; nil until it has one.
+    var ownLease: Int64? {
+        get async {
+            let lease: Int64 = await registrar.leaseID
+            return lease == 0 ? nil : lease
+        }
+    }
+
+    var ownAgent: String? { get async { await ownLease.map(Self.agentName) } }
+
+    func isOwn(node name: String) -> Bool { name.lowercased() == node.lowercased() }
+
+    /// Runs operations whose sessions, if they name any, were probably created on this agent.
+    func transact(
+        _ operations: [KVOperation]
+    ) async throws(ConsulError) -> Result<[KVEvaluation.Result], KVFailures> {
+        let usesSessions: Bool = operations.contains(where: \.verb.usesSession)
+        return try await keys.transact(operations, likelyAgent: usesSessions ? await ownAgent : nil)
+    }
+
+    // MARK: - Creation
+
+    func create(_ body: SessionBody) async throws(ConsulError) {
+        try await checkCount()
+        var record: SessionRecord = body.record
+        var nodeLease: Int64 = 0
+        if body.endsWithAgent || !isOwn(node: record.node) {
+            nodeLease = try await agentLease(of: record.node)
+            if body.endsWithAgent { record.agent = Self.agentName(lease: nodeLease) }
+        }
+        let response: Etcd.TxnResponse = try await ConsulError.onStore {
+            var lease: Int64 = 0
+            if let seconds = body.leaseSeconds {
+                lease = try await client.leaseGrant(ttlSeconds: seconds).id
+            }
+            return try await client.txn(
+                Self.creation(of: record, lease: lease, agentLease: nodeLease))
+        }
+        sessionCount.store(response.ranges.last?.count ?? 0, ordering: .relaxed)
+    }
+
+    /// Stores a session and counts them all. The store rejects it if either lease has ended.
+    static func creation(of record: SessionRecord, lease: Int64, agentLease: Int64)
+        -> Etcd.TxnRequest
+    {
+        var request: Etcd.TxnRequest = Etcd.TxnRequest()
+        request.success = [
+            .put(ConsulKeys.session(record.id), record.bytes, lease: lease),
+            .count(.prefix(ConsulKeys.sessions)),
+        ]
+        if let key = record.agent.map(ConsulKeys.agent) {
+            request.success.append(.putIfAbsent(key, Array(record.node.utf8), lease: agentLease))
+        }
+        return request
+    }
+
+    private func checkCount() async throws(ConsulError) {
+        guard sessionCount.load(ordering: .relaxed) >= Self.maxSessions else { return }
+        let count: Int64 = try await ConsulError.onStore {
+            try await client.range(Etcd.RequestOp.count(.prefix(ConsulKeys.sessions)).requestRange)
+                .count
+        }
+        sessionCount.store(count, ordering: .relaxed)
+        guard count < Self.maxSessions else {
+            throw ConsulError(
+                .tooManyRequests,
+                "the cluster has \(count) sessions; destroy some, or give them a TTL")
+        }
+    }
+
+    private func agentLease(of name: String) async throws(ConsulError) -> Int64 {
+        if isOwn(node: name) {
+            if let lease = await ownLease { return lease }
+            _ = await registrar.awaitRegistration(until: .now() + Self.leaseWait)
+            if let lease = await ownLease { return lease }
+            throw ConsulError(
+                .internalServerError, "the agent has not reached the store yet; retry the request")
+        }
+        let record: Etcd.KeyValue? = try await ConsulError.onStore {
+            try await client.get(Array(NodeRecord.key(of: name, instances).utf8))
+        }
+        guard let lease = record?.lease, lease != 0 else {
+            throw ConsulError(.internalServerError, "Missing node registration")
+        }
+        return lease
+    }
+
+    // MARK: - Renewal and end
+
+    /// Returns the session once the store has confirmed the renewal; nil if it has ended.
+    func renew(_ id: String) async throws(KVClientError) -> Etcd.KeyValue? {
+        let selection: KVSelection = KVSelection(key: Array(id.utf8), kind: .sessions)
+        guard let pair = try await keys.read(selection).entries.first?.pair else { return nil }
+        guard pair.lease != 0 else { return pair }
+        do {
+            return try await client.leaseKeepAlive(pair.lease).ttl > 0 ? pair : nil
+        } catch {
+            guard error.kind == .refused(.notFound) else { throw error }
+            return nil
+        }
+    }
+
+    /// Ends a session, and starts the delays of its locks.
+    func destroy(_ id: String) async throws(ConsulError) {
+        let held: [[UInt8]] = try await ConsulError.onStore {
+            guard let pair = try await client.get(ConsulKeys.session(id)) else { return [] }
+            try await remove(pair)
+            return try await locks(of: id, since: pair.createRevision)
+        }
+        try await keys.settle(held)
+    }
+
+    /// Deletes a session's key, and its lease if it has one.
+    func remove(_ session: Etcd.KeyValue) async throws(KVClientError) {
+        guard session.lease != 0 else {
+            var request: Etcd.TxnRequest = Etcd.TxnRequest()
+            request.success = [.deletion(.key(Array(session.key)))]
+            _ = try await client.txn(request)
+            return
+        }
+        do {
+            _ = try await client.leaseRevoke(session.lease)
+        } catch {
+            guard error.kind == .refused(.notFound) else { throw error }
+        }
+    }
+
+    private func locks(of id: String, since revision: Int64) async throws(KVClientError)
+        -> [[UInt8]]
+    {
+        var request: Etcd.TxnRequest = Etcd.TxnRequest()
+        request.success = keys.exposed.intervals(under: []).map { interval in
+            var read: Etcd.RequestOp = .read(
+                interval.shifted(under: ConsulKeys.locks).range, limit: Self.maxScannedLocks)
+            read.requestRange.minModRevision = revision
+            return read
+        }
+        return try await client.txn(request).ranges.flatMap(\.kvs)
+            .filter { LockRecord($0).holder?.session == id }
+            .map { Array($0.key.dropFirst(ConsulKeys.locks.count)) }
+    }
+}

@@ -1,0 +1,93 @@
+import ConsulRecords
+import KVClient
+import Logging
+
+/// Settles the locks that no client reads, and deletes the sessions of agents that have ended.
+///
+/// Safety does not depend on it. Of the agents that expose the same keys, only one sweeps.
+struct SessionSweeper: Sendable {
+    private static let minInterval: Duration = .seconds(5)
+    /// The pause after a sweep, as a multiple of its duration.
+    private static let pauseFactor: Int = 20
+    /// For an agent whose user has no permission for sessions.
+    private static let deniedInterval: Duration = .seconds(300)
+    private static let pageSize: Int64 = 500
+
+    let sessions: SessionStore
+    let log: Logger
+
+    private var client: KVClient { sessions.keys.client }
+    private var lockRanges: [KeyRange] {
+        sessions.keys.exposed.intervals(under: []).map { $0.shifted(under: ConsulKeys.locks).range }
+    }
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        guard !lockRanges.isEmpty else { return }
+        var pause: Duration = Self.minInterval
+        while (try? await Task.sleep(for: pause)) != nil {
+            let start: ContinuousClock.Instant = .now
+            do throws(ConsulError) {
+                try await ConsulError.onStore { if try await isElected() { try await sweep() } }
+                pause = max(Self.minInterval, (.now - start) * Self.pauseFactor)
+            } catch {
+                log.debug("cannot sweep sessions and locks: \(error.message)")
+                pause = error.status == .forbidden ? Self.deniedInterval : Self.minInterval
+            }
+        }
+    }
+
+    /// Writes nothing in a cluster that has no sessions or locks.
+    private func isElected() async throws(KVClientError) -> Bool {
+        guard let lease = await sessions.ownLease else { return false }
+        let scope: UInt64 = StableHash.of("\(lockRanges.map { $0.start + $0.end })")
+        let key: [UInt8] = ConsulKeys.agent("sweeper-" + String(scope, radix: 16))
+        var request: Etcd.TxnRequest = Etcd.TxnRequest()
+        request.success =
+            [.read(.key(key))] + ([.prefix(ConsulKeys.sessions)] + lockRanges).map { .count($0) }
+        let found: [Etcd.RangeResponse] = try await client.txn(request).ranges
+        guard found.dropFirst().contains(where: { $0.count > 0 }) else { return false }
+        if let sweeper = found.first?.kvs.first { return sweeper.lease == lease }
+        request.success = [.putIfAbsent(key, Array(sessions.node.utf8), lease: lease)]
+        return try await client.txn(request).responses.first?.responseTxn.succeeded == true
+    }
+
+    private func sweep() async throws {
+        for range in lockRanges { try await pages(range, settle) }
+        try await pages(.prefix(ConsulKeys.sessions)) { page in
+            let agents: [[UInt8]?] = page.map { SessionRecord($0).agent.map(ConsulKeys.agent) }
+            let living: StoredKeys = try await sessions.keys.existing(Set(agents.compactMap { $0 }))
+            for case (let pair, let agent?) in zip(page, agents) where living[agent] == nil {
+                try await sessions.remove(pair)
+            }
+        }
+    }
+
+    private func pages(_ range: KeyRange, _ take: ([Etcd.KeyValue]) async throws -> Void)
+        async throws
+    {
+        var request: Etcd.RangeRequest = .keys(range)
+        request.limit = Self.pageSize
+        try await client.pages(request) { try await take($0.kvs) }
+    }
+
+    private func settle(_ records: [Etcd.KeyValue]) async throws {
+        let holders: [LockRecord.Holder?] = records.map { LockRecord($0).holder }
+        let living: StoredKeys = try await sessions.keys.existing(
+            Set(holders.flatMap { $0?.livenessKeys ?? [] }))
+        let ended: [Etcd.KeyValue] = zip(records, holders).filter {
+            $1.map(living.isAlive) == false
+        }.map(\.0)
+        try await sessions.keys.settle(
+            ended.map { Array($0.key.dropFirst(ConsulKeys.locks.count)) })
+        // A record that is still unchanged has lost its key to an etcd client.
+        let deletions: [Etcd.RequestOp] = ended.map { record in
+            .conditional(
+                .unchanged(Array(record.key), since: record.modRevision),
+                .deletion(.key(Array(record.key))))
+        }
+        if !deletions.isEmpty, let request = Etcd.TxnRequest(nesting: deletions) {
+            _ = try await client.txn(request)
+        }
+    }
+}
