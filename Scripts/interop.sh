@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Tests against real programs, which it installs under the build directories: kube-apiserver on a
 # Martlet cluster, the TLS table on both etcd and Martlet, a store's round trip from etcd to Martlet
-# and back, Consul's API contract on both Consul and kvagent, and Consul's clients on kvagent. As
-# root, also the Debian package, image and manifests.
+# and back, Consul's API contract on both Consul and kvagent, Consul's clients on kvagent, and
+# programs that need Consul's locks. As root, also the Debian package, image and manifests.
 # MARTLET_TEST_PROGRAMS names a directory with kvserver, kvctl and kvagent; otherwise they are built.
 # MARTLET_TEST_PACKAGES names a directory with the output of Scripts/package.sh; otherwise that runs.
 set -euo pipefail
@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 Scripts/install-packages.sh curl=curl openssl=openssl
 
-Scripts/test-tools.sh install kubernetes consul consulClients haproxy nginx
+Scripts/test-tools.sh install kubernetes consul consulClients lockPrograms haproxy nginx
 kubernetes=$PWD/.build/test-kubernetes
 consul=$PWD/.build/test-consul
 Benchmarks/install-etcd.sh
@@ -41,6 +41,10 @@ check etcd_round_trip.py "$programs" "$etcd" 100000 1000000
 
 check consul_contract.py consul "$consul/bin/consul"
 check consul_contract.py martlet "$programs"
+check consul_lock_contract.py consul "$consul/bin/consul"
+check consul_lock_contract.py martlet "$programs"
+python=.build/test-consul-venv/bin/python check consul_lock_programs.py "$programs" "$consul/bin/consul" \
+    .build/test-lock-programs/bin
 python=.build/test-consul-venv/bin/python check consul_clients.py "$programs" "$consul/bin" \
     "$PWD/.build/test-haproxy/usr/sbin/haproxy" "$PWD/.build/test-nginx/usr/sbin/nginx"
 

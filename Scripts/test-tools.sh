@@ -72,9 +72,9 @@ from_conda() {
 
 consul_clients() {
     local venv=.build/test-consul-venv
-    "$venv/bin/python" -c 'import consul' 2>/dev/null && return
+    "$venv/bin/python" -c 'import consul, patroni, psycopg' 2>/dev/null && return
     [ "$action" = install ] || exit 1
-    pip_install "$venv" py-consul
+    pip_install "$venv" py-consul patroni 'psycopg[binary]'
 }
 
 cyclonedx() {
@@ -108,6 +108,7 @@ for tool; do
     compose) from_conda compose docker-compose docker-compose ;;
     cyclonedx) cyclonedx ;;
     consul) from_conda consul consul consul prometheus traefik ;;
+    lockPrograms) from_conda lock-programs vault vault=2.0 opentofu=1.11 postgresql=18 ;;
     consulClients) consul_clients ;;
     *) [ -n "${debian[$tool]-}" ] || { echo "test-tools.sh: unknown tool $tool" >&2; exit 64; } ;;
     esac
