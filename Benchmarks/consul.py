@@ -66,7 +66,8 @@ def instances() -> Iterator[tuple[str, str, str]]:
             yield f"s{service}", f"node{node}", f"10.0.{node // 250}.{node % 250 + 1}"
 
 
-def start_martlet(stack: contextlib.ExitStack, programs: str, directory: str) -> System:
+def start_agent(stack: contextlib.ExitStack, programs: str, directory: str) -> tuple[System, int]:
+    """Also returns the member's port."""
     server, store = start_member(programs, f"{directory}/data")
     stack.callback(lone_member.stop, server)
     port = free_port()
@@ -75,31 +76,41 @@ def start_martlet(stack: contextlib.ExitStack, programs: str, directory: str) ->
          "--address", HOST, "--http", f"{HOST}:{port}", "--dns", "none", "--consul-api"], stderr=subprocess.DEVNULL)
     stack.callback(lone_member.stop, agent)
     await_text(port, "/v1/catalog/services", b"{")
+    return System("Martlet", port, agent), store
+
+
+def start_martlet(stack: contextlib.ExitStack, programs: str, directory: str) -> System:
+    system, store = start_agent(stack, programs, directory)
     for service, node, address in instances():
         check = {"id": f"service:{service}", "name": "ttl", "kind": "ttl", "status": "passing"}
         record = {"host": address, "port": 80, "node": node, "localID": service, "tags": ["v1"], "checks": [check]}
         pair = {"key": f"/services/{service}/{node}", "value": json.dumps(record)}
         call(store, "POST", "/v3/kv/put", {k: base64.b64encode(v.encode()).decode() for k, v in pair.items()})
-    return System("Martlet", port, agent)
+    return system
 
 
-def start_consul(stack: contextlib.ExitStack) -> System:
+def start_consul_server(stack: contextlib.ExitStack, *mode: str) -> System:
     port = free_port()
     settings = (f"disable_update_check=true limits {{http_max_conns_per_client=10000}} ports {{http={port} dns=-1 "
                 f"grpc=-1 server={free_port()} serf_lan={free_port()} serf_wan=-1}}")
-    process = subprocess.Popen([CONSUL, "agent", "-dev", "-bind", HOST, "-log-level", "err", "-hcl", settings],
+    process = subprocess.Popen([CONSUL, "agent", *mode, "-bind", HOST, "-log-level", "err", "-hcl", settings],
                                stdout=subprocess.DEVNULL)
     stack.callback(lone_member.stop, process)
     await_text(port, "/v1/health/state/any", b"serfHealth")
+    return System("Consul", port, process)
+
+
+def start_consul(stack: contextlib.ExitStack) -> System:
+    system = start_consul_server(stack, "-dev")
     for service, node, address in instances():
         check = {"CheckID": f"service:{service}", "Name": "ttl", "Status": "passing", "ServiceID": service}
         # kvagent reports a serfHealth check for every node. Consul would remove a node that has a check with that
         # ID and is not in its gossip pool, so an equivalent check has another one.
         node_check = {"CheckID": "nodeHealth", "Name": "Serf Health Status", "Status": "passing"}
-        call(port, "PUT", "/v1/catalog/register", {
+        call(system.port, "PUT", "/v1/catalog/register", {
             "Node": node, "Address": address, "Service": {"Service": service, "Port": 80, "Tags": ["v1"]},
             "Checks": [check, node_check]})
-    return System("Consul", port, process)
+    return system
 
 
 def is_complete(response: bytes) -> bool:
