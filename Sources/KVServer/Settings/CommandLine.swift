@@ -59,6 +59,11 @@ struct ServerCommandLine {
                 throw .settings(
                     "--\(name) is empty", remedy: "set at least one value, or omit the flag")
             }
+            // An unset shell variable would otherwise finalize an upgrade, which cannot be undone.
+            if value.isEmpty, flag.name == "max-cluster-version" {
+                throw .settings(
+                    "--\(name) is empty", remedy: "set the version to hold, or 0 for no limit")
+            }
             flags.append(ParsedFlag(flag: flag, text: value, source: "--\(name)"))
         }
     }
