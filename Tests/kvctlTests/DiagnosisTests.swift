@@ -133,6 +133,22 @@ struct DiagnosisTests {
         Diagnosis(cluster: cluster).findings.filter { $0.verdict == .wrong }
     }
 
+    @Test(
+        "with mixed releases, the advice keeps a rollback possible",
+        arguments: [
+            (5, "too late for a rollback below 6"), (6, "keeps it at or below 6"),
+            (7, "lets it rise to 7, which prevents a rollback; to hold it, set 6"),
+        ] as [(UInt64, String)])
+    func heldVersion(limit: UInt64, text: String) throws {
+        var cluster = Self.healthy
+        cluster.members[0].response?.report.clusterVersion = 6
+        cluster.members[0].response?.report.clusterVersionLimit = limit
+        cluster.members[1].response?.report.version = "0.1.0"
+        let finding: Finding = try #require(wrong(cluster).first)
+        #expect(finding.text.contains(text))
+        #expect(finding.remedies[0].condition.contains("version 6; not if you are rolling back"))
+    }
+
     @Test("every check passes on a healthy cluster")
     func well() {
         let findings = Diagnosis(cluster: Self.healthy).findings

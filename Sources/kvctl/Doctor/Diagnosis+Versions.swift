@@ -26,7 +26,7 @@ extension Diagnosis {
                     remedies: [
                         Remedy(
                             "sudo apt install ./\(package)", on: member.host,
-                            if: "one member at a time")
+                            if: upgradeCondition)
                     ])
             }
         }
@@ -50,14 +50,37 @@ extension Diagnosis {
     }
 
     /// The highest reported value is the current one, because the cluster version never decreases.
+    private var clusterVersion: UInt64? {
+        responding.compactMap(\.response.report.clusterVersion).max()
+    }
+
+    private var clusterVersionLimit: UInt64? {
+        responding.compactMap(\.response.report.clusterVersionLimit).min()
+    }
+
+    /// Mixed releases look the same during an upgrade and during its rollback.
+    private var upgradeCondition: String {
+        guard let version = clusterVersion, clusterVersionLimit != nil else {
+            return "one member at a time"
+        }
+        return """
+            one member at a time, with --max-cluster-version \(version); not if you are rolling back
+            """
+    }
+
     private var clusterVersionSuffix: String {
-        let reports: [MemberDetails] = responding.map(\.response.report)
-        guard let version = reports.compactMap(\.clusterVersion).max() else { return "" }
+        guard let version = clusterVersion else { return "" }
         let text: String = "; the cluster version is \(version)"
-        guard let limit = reports.compactMap(\.clusterVersionLimit).min() else { return text }
+        guard let limit = clusterVersionLimit else { return text }
+        if limit > version {
+            return """
+                \(text), and --max-cluster-version lets it rise to \(limit), which prevents a \
+                rollback; to hold it, set \(version)
+                """
+        }
         return text
             + (limit < version
-                ? ", so --max-cluster-version \(limit) came too late for a rollback"
+                ? ", so --max-cluster-version \(limit) came too late for a rollback below \(version)"
                 : ", and --max-cluster-version keeps it at or below \(limit)")
     }
 
