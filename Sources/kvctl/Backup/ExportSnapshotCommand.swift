@@ -44,7 +44,10 @@ extension SnapshotCommand {
 
         func run() async throws {
             let output: OutputFile = try SnapshotCommand.openOutput(file)
-            if case .file = output.destination { try checkIsNoBackup() }
+            if case .file(let path) = output.destination {
+                try checkIsNoBackup()
+                try checkIsNoMemberFile(path)
+            }
             let report: ExportReport
             if let source {
                 report = try write(try Self.load(source), to: output)
@@ -73,6 +76,18 @@ extension SnapshotCommand {
                 \(file) is a Martlet snapshot, which the export would replace; to export it, pass \
                 --from \(file) and another FILE
                 """)
+        }
+
+        /// Protects the source member's files. An earlier export beside them may be replaced.
+        private func checkIsNoMemberFile(_ path: String) throws(CommandFailure) {
+            guard let source, let member: stat = StoppedMember.status(source),
+                let parent: stat = StoppedMember.status(FileDestination.directory(of: path)),
+                (member.st_dev, member.st_ino) == (parent.st_dev, parent.st_ino),
+                access(path, F_OK) == 0
+            else { return }
+            if case .etcd? = (try? SnapshotFile(path))?.writer { return }
+            throw CommandFailure.usage(
+                "the export would replace \(file) in the data directory; pass another FILE")
         }
 
         // MARK: Sources

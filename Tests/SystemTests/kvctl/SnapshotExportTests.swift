@@ -94,6 +94,11 @@ struct SnapshotExportTests {
             "$KVCTL" snapshot export - --from whole >/dev/full 2>/dev/null || echo "full $?"
             "$KVCTL" snapshot export whole --from whole 2>/dev/null || echo "backup $?"
             "$KVCTL" snapshot status whole >/dev/null
+            cp -r '\(harness.cluster.dataDirectory(0))' intact
+            for file in intact/log-* intact/identity; do
+                "$KVCTL" snapshot export $file --from intact/ 2>/dev/null && echo "replaced $file"
+            done
+            for _ in 1 2; do "$KVCTL" snapshot export intact/etcd.db --from intact >/dev/null; done
             ls -A out; cat out/old
             """)
         #expect(output == "pipe 1\nfull 1\nbackup 2\nold\nold\n")
