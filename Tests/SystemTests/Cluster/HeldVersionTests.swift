@@ -37,9 +37,15 @@ struct HeldVersionTests {
             #expect(try versions() == ["4"])
         }
         #expect(try kvctl("doctor").contains("keeps it at or below 4"))
+        func toggleAuthentication() throws -> String {
+            try kvctl("auth", "enable") + kvctl("auth", "disable", "--user", "root:secret")
+        }
+        _ = try kvctl("user", "add", "root:secret")
+        #expect(try toggleAuthentication().contains("needs cluster version 7, but it is 4"))
 
         try await restartFirst([])
         try await eventually("the version rises") { try versions().isDisjoint(with: ["4", ""]) }
+        #expect(try toggleAuthentication() == "Authentication Enabled\nAuthentication Disabled\n")
         // A limit below the version must not lock the member out.
         try await restartFirst(["--max-cluster-version", "4"])
         #expect(try kvctl("put", "k", "v") == "OK\n")
