@@ -84,6 +84,13 @@ struct MemberMetrics {
         text.add(.currentRevision, UInt64(clamping: status.revision))
         text.add(.compactedRevision, UInt64(clamping: counts.compactedRevision))
         text.add(.authRevision, counts.authRevision)
+        text.add(.slowWatches, UInt64(counts.slowWatches))
+        text.add(.puts, counts.activity.puts)
+        text.add(.deletions, counts.activity.deletions)
+        text.add(.grantedLeases, counts.activity.grantedLeases)
+        text.add(.renewedLeases, counts.leaseRenewals)
+        text.add(.revokedLeases, counts.activity.revokedLeases)
+        text.add(.expiredLeases, counts.activity.expiredLeases)
     }
 
     private func addSizes(_ status: MemberStatus, to text: inout MetricsText) {
@@ -95,6 +102,7 @@ struct MemberMetrics {
         text.add(.changeHistorySize, status.changeHistoryBytes)
         text.add(.leaseSize, status.leaseBytes)
         let syncs = logWriter.syncTimes.histogram
+        text.add(.logBytes, logWriter.writtenBytes)
         text.add(.logSyncs, syncs)
         text.add(.backendCommits, syncs)
         let machine = host.report

@@ -50,6 +50,20 @@ extension Metric {
         .gauge, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction.")
     static let authRevision: Metric = Metric(
         .gauge, "etcd_debugging_auth_revision", "The revision of users and roles.")
+    static let puts: Metric = Metric(.counter, "etcd_mvcc_put_total", "Keys written.")
+    static let deletions: Metric = Metric(.counter, "etcd_mvcc_delete_total", "Keys deleted.")
+    static let slowWatches: Metric = Metric(
+        .gauge, "etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind the store.")
+    static let grantedLeases: Metric = Metric(
+        .counter, "etcd_debugging_lease_granted_total", "Leases granted.")
+    static let renewedLeases: Metric = Metric(
+        .counter, "etcd_debugging_lease_renewed_total", "Lease renewals served as the leader.")
+    static let revokedLeases: Metric = Metric(
+        .counter, "etcd_debugging_lease_revoked_total", "Leases revoked or expired.")
+    static let expiredLeases: Metric = Metric(
+        .counter, "etcd_debugging_server_lease_expired_total", "Leases expired.")
+    static let logBytes: Metric = Metric(
+        .counter, "etcd_disk_wal_write_bytes_total", "Bytes written to the log.")
 
     // MARK: - etcd metrics: data and disk
 

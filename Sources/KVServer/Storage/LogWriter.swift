@@ -31,6 +31,7 @@ final class LogWriter: @unchecked Sendable {
     var completed: ((DiskCompletion) -> Void)?
     /// The disk's recent sync latencies.
     private(set) var syncTimes = SyncTimes()
+    private(set) var writtenBytes: UInt64 = 0
 
     /// Nil if asynchronous writes are unavailable.
     private var kernel: KernelWriter?
@@ -66,6 +67,7 @@ final class LogWriter: @unchecked Sendable {
         precondition(
             pending == nil && waiting == nil, "the log must have at most one batch in progress")
         syncTimes.begin(operation)
+        for case .write(_, _, let bytes) in operation.steps { writtenBytes += UInt64(bytes.count) }
         if !isForKernel(operation) {
             performOnThread(operation)
         } else if modificationTime.isCurrent {

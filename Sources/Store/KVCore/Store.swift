@@ -29,6 +29,8 @@ public struct Store: ~Copyable, @unchecked Sendable {
     /// Counts the keys that applied entries have visited through ranges and leases. It measures
     /// work, and is not replicated.
     public internal(set) var visitedKeys: Int = 0
+    /// Counts of the applied changes.
+    public internal(set) var activity: StoreActivity = StoreActivity()
     let permissionCache: PermissionCache = PermissionCache()
     @usableFromInline let extensionState: ExtensionState
     var tree: KeyTree<KeyOrder>
@@ -81,7 +83,7 @@ public struct Store: ~Copyable, @unchecked Sendable {
         (leases, history) = (other.leases, other.history.fork())
         (hasher, raisedAlarms) = (other.hasher, other.raisedAlarms)
         (versionBytes, reclaimedBytes) = (other.versionBytes, other.reclaimedBytes)
-        rejectedBytes = other.rejectedBytes
+        (rejectedBytes, activity) = (other.rejectedBytes, other.activity)
     }
 
     /// Returns a store in the same state, to which another thread can apply an entry. It shares all

@@ -67,7 +67,7 @@ public struct MemberStatus: Sendable {
     }
 }
 
-/// How much a member holds.
+/// How much a member holds, and what it has done.
 public struct MemberCounts: Sendable {
     /// The keys that exist at the current revision.
     public var keys: Int
@@ -79,4 +79,10 @@ public struct MemberCounts: Sendable {
     public var compactedRevision: Int64
     /// The revision of users and roles.
     public var authRevision: UInt64
+    /// The watches that are behind the store.
+    public var slowWatches: Int
+    /// The lease renewals that this member has granted as the leader.
+    public var leaseRenewals: UInt64
+    /// The changes that this member has applied.
+    public var activity: StoreActivity
 }

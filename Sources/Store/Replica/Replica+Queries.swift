@@ -56,7 +56,8 @@ extension Replica {
         MemberCounts(
             keys: node.store.liveKeyCount, leases: node.store.leaseCount,
             watches: watches.watcherCount, compactedRevision: node.store.compactedRevision,
-            authRevision: node.store.auth.revision)
+            authRevision: node.store.auth.revision, slowWatches: watches.unsyncedCount,
+            leaseRenewals: leases.renewalCount, activity: node.store.activity)
     }
 
     /// The highest cluster version that all members' settings allow; nil if none limits it.

@@ -134,15 +134,37 @@ struct GetCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try globals.makeClient()
+        if isStreamable { return try await printInParts(client) }
         let response = try await subscriber.range(request, of: range.range, client)
         if response.count == 0 { await range.noteNoMatch(client) }
         if raw, let pair = response.kvs.first { return Output.write([UInt8](pair.value)) }
-        let content: KeyContent =
-            keysOnly ? .keys : printValueOnly ? .values : .keysAndValues
         Output.write(globals.printer.get(response, content: content, isCountOnly: countOnly))
         if range.isSingleKey, response.count == 0, !countOnly {
             throw CommandFailure("key \"\(range.key)\" not found")
         }
+    }
+
+    private var content: KeyContent {
+        keysOnly ? .keys : printValueOnly ? .values : .keysAndValues
+    }
+
+    /// Whether the output is the whole range in key order, without a header or a count.
+    private var isStreamable: Bool {
+        !range.isSingleKey && globals.writeOut == .simple && !countOnly && limit == 0
+            && sortBy == nil && order == nil && consistency == .linearizable
+            && subscriber.text == nil
+    }
+
+    /// Prints a range of any size with bounded memory.
+    private func printInParts(_ client: KVClient) async throws {
+        var scan: RangeScan = RangeScan(client, range.range, revision: max(rev, 0))
+        scan.request.keysOnly = keysOnly
+        var part: Etcd.RangeResponse = Etcd.RangeResponse()
+        while let pairs = try await scan.next() {
+            part.kvs = pairs
+            Output.write(globals.printer.get(part, content: content))
+        }
+        if part.kvs.isEmpty { await range.noteNoMatch(client) }
     }
 }
 

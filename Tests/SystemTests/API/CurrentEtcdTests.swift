@@ -39,11 +39,47 @@ struct CurrentEtcdTests {
         for line in [
             "etcd_debugging_mvcc_keys_total 3", "etcd_debugging_mvcc_watcher_total 5",
             "etcd_debugging_mvcc_watch_stream_total 1", "martlet_leases 1",
-            "etcd_debugging_mvcc_current_revision 6",
+            "etcd_debugging_mvcc_current_revision 6", "etcd_debugging_mvcc_slow_watcher_total 0",
+            "etcd_mvcc_put_total 4", "etcd_mvcc_delete_total 1",
             #"etcd_cluster_version{cluster_version="3.6"} 1"#,
         ] {
             #expect(metrics.contains("\n\(line)\n"), "\(line)")
         }
+        #expect(metrics.contains(/\netcd_disk_wal_write_bytes_total [1-9]/))
         stream.cancel()
+    }
+
+    @Test("metrics count each event of a lease")
+    func leaseEvents() async throws {
+        let harness = try await KvctlHarness()
+        _ = try harness.script(
+            """
+            $KVCTL lease grant 2
+            id=$($KVCTL lease grant 600 | cut -d ' ' -f 2)
+            $KVCTL lease keep-alive --once $id && $KVCTL lease revoke $id
+            """)
+        let lines = [
+            "lease_granted_total 2", "lease_renewed_total 1", "lease_revoked_total 2",
+            "server_lease_expired_total 1",
+        ]
+        try await eventually("the counts are \(lines)") {
+            let metrics = try ProcessCluster.probe(harness.cluster.clientPorts[0], "/metrics").body
+            return lines.allSatisfy { metrics.contains("\netcd_debugging_\($0)\n") }
+        }
+    }
+
+    @Test("kvctl get streams a large range, and prints what one Range returns")
+    func streamedGet() async throws {
+        let harness = try await KvctlHarness()
+        for number in 0..<400 { _ = try await harness.client.put("k/\(number)", "v\(number)") }
+        for flags in ["", "--keys-only", "--print-value-only", "--rev 350"] {
+            let (streamed, whole) = (
+                try harness.script("$KVCTL get --prefix k/ \(flags)"),
+                try harness.script("$KVCTL get --prefix k/ --limit 1000 \(flags)")
+            )
+            #expect(streamed == whole && whole.contains("340\n"))
+        }
+        let metrics = try ProcessCluster.probe(harness.cluster.clientPorts[0], "/metrics").body
+        #expect(metrics.contains(#"grpc_method="RangeStream"} 4"#))
     }
 }

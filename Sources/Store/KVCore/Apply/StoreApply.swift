@@ -152,6 +152,7 @@ extension Store {
             for id in ids where leases[id] != nil {
                 revoke(id)
                 executeWill(of: id, by: envelope.entry)
+                activity.expiredLeases += 1
             }
             return .leaseExpiry(ids: ids)
         case .memberAttributes:
@@ -406,6 +407,7 @@ extension Store {
         version.follow(consume replaced)
         versionBytes += version.logicalBytes
         pendingChanges += 1
+        if version.isTombstone { activity.deletions &+= 1 } else { activity.puts &+= 1 }
         hasher.combine(version)
         history.append(consume version, reclaiming: reclaimable)
     }
@@ -439,6 +441,7 @@ extension Store {
         let lease = LeaseInfo(id: request.id, grantedSeconds: request.ttl)
         leases[request.id] = lease
         combine(lease, as: .leaseGrant)
+        activity.grantedLeases += 1
         return .leaseGrant(lease)
     }
 
@@ -453,6 +456,7 @@ extension Store {
         finishRevision()
         if let lease = leases[id] { combine(lease, as: .leaseRevoke) }
         leases[id] = nil
+        activity.revokedLeases += 1
     }
 
     private mutating func apply(_ checkpoint: LeaseCheckpoint) -> [LeaseInfo] {

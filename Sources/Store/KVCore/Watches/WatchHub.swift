@@ -34,6 +34,8 @@ public struct WatchHub: ~Copyable, @unchecked Sendable {
     var publishedRevision: Int64
     /// The number of watches on all streams.
     public private(set) var watcherCount = 0
+    /// The number of watches that are behind the store.
+    public var unsyncedCount: Int { streams.values.reduce(0) { $0 + $1.unsyncedCount } }
     /// The number of past changes that the latest `catchUp` examined.
     public private(set) var scannedChanges: Int = 0
     /// The limits on the work of one step.

@@ -16,6 +16,8 @@ struct ForwardedLeaseRequest {
 /// entries, which may revoke the lease. The lease does not expire meanwhile.
 struct LeaseManager {
     var expirer: LeaseExpirer = LeaseExpirer()
+    /// The renewals that this member has granted as the leader.
+    private(set) var renewalCount: UInt64 = 0
     /// The forwarded requests, by context. Contexts start at a random number, so that a response to
     /// an earlier process of this member matches no request.
     private var forwarded: DeadlineTable<ForwardedLeaseRequest>
@@ -151,6 +153,7 @@ struct LeaseManager {
     ) {
         switch expirer.clock.renew(read.lease, from: read.receivedAt, now: node.now) {
         case .renewed(let seconds):
+            renewalCount &+= 1
             respond(
                 read,
                 .alive(secondsLeft: seconds, granted: seconds, index: node.store.appliedIndex),

@@ -20,6 +20,8 @@ struct WatchManager: ~Copyable {
 
     var watcherCount: Int { hub.watcherCount }
 
+    var unsyncedCount: Int { hub.unsyncedCount }
+
     func watcherCount(on stream: WatchStreamID) -> Int { hub.watcherCount(on: stream) }
 
     func nextDeadline(_ node: borrowing NodeState) -> Microseconds {
