@@ -137,7 +137,7 @@ private final class Walk {
         let lease = String(number, radix: 16)
         try await each(
             "lease timetolive \(lease) --keys", "lease list", "lease keep-alive \(lease) --once",
-            "lease revoke \(lease)")
+            "lease revoke \(lease)", "locks")
         for line in ["watch app/ --prefix --rev 1", "lock l", "elect e me"] {
             try await stream(line)
         }

@@ -246,7 +246,8 @@ struct KvctlWatchTests {
         }
         let refused = try harness.kvctl("watch", "cfg/", "--env", variables, "--rev", "1")
         #expect(refused.code != 0 && refused.errors.contains("omit --rev"))
-        let missing = try harness.kvctl("watch", "cfg/", "--env", harness.path("no/file"))
+        let missing = try harness.kvctl(
+            "watch", "cfg/", "--prefix", "--env", harness.path("no/file"))
         #expect(missing.code == 1 && missing.errors.contains("no/file: No such file"))
     }
 
