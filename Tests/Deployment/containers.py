@@ -10,6 +10,7 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -115,10 +116,16 @@ class Container:
 
     def stop(self, grace_seconds: int) -> int:
         """Sends SIGTERM to PID 1 and returns its exit code."""
-        pid = self.process.pid
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
-                os.kill(int(child), signal.SIGTERM)
+        pid, deadline = self.process.pid, time.monotonic() + grace_seconds
+        # The kernel drops the signal if PID 1 has only just started, and has no handler yet.
+        while self.process.poll() is None and time.monotonic() < deadline:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
+                [child] = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+                masks = re.findall(r"Sig(?:Blk|Cgt):\s(\w+)", Path(f"/proc/{child}/status").read_text())
+                if any(int(mask, 16) >> signal.SIGTERM - 1 & 1 for mask in masks):
+                    os.kill(int(child), signal.SIGTERM)
+                    break
+            time.sleep(0.02)
         return self.process.wait(grace_seconds)
 
 

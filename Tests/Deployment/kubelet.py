@@ -28,6 +28,7 @@ CORE = "/api/v1/namespaces/martlet"
 DOMAIN = "martlet.svc.cluster.local"
 SEARCH = f"search {DOMAIN} svc.cluster.local cluster.local\noptions ndots:5\n"
 CONTROLLERS = "statefulset,endpointslice,disruption,job,cronjob,serviceaccount,pvc-protection,persistentvolume-binder"
+ZONE_LABEL = "topology.kubernetes.io/zone"
 # Without the zone constraint, the scheduler would also use the spare nodes of zone a.
 ZONES = {"a1": "a", "a2": "a", "a3": "a", "b1": "b", "c1": "c"}
 
@@ -72,6 +73,7 @@ class Cluster:
         start("apiserver.log", f"""kube-apiserver --etcd-servers=http://127.0.0.1:{client}
             --tls-cert-file={own.path} --tls-private-key-file={own.key} --token-auth-file=tokens.csv
             --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port={self.port}
+            --feature-gates=PodTopologyLabelsAdmission=true
             --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/16
             --disable-admission-plugins=TaintNodesByCondition --service-account-issuer=https://interop.test
             --service-account-key-file={own.path} --service-account-signing-key-file={own.key}""")
@@ -82,16 +84,24 @@ class Cluster:
 
     def add_nodes_and_volumes(self) -> None:
         for name, zone in ZONES.items():
-            labels = {"topology.kubernetes.io/zone": zone, "kubernetes.io/hostname": name}
+            labels = {ZONE_LABEL: zone, "kubernetes.io/hostname": name}
             capacity = {"cpu": "64" if zone == "a" else "2", "memory": "256Gi" if zone == "a" else "8Gi", "pods": "9"}
             self.call("POST", "/api/v1/nodes", {
                 "metadata": {"name": name, "labels": labels}, "status": {"capacity": capacity},
             })
-        for number in range(6):
+        # As with a cloud's disks, a claim is bound when its pod is scheduled, and stays in that zone.
+        self.call("POST", "/apis/storage.k8s.io/v1/storageclasses", {
+            "metadata": {"name": "zonal", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+            "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer",
+        })
+        for number, zone in enumerate("abc" * 6):
+            in_zone = {"key": ZONE_LABEL, "operator": "In", "values": [zone]}
             path = Path(f"volumes/{number}").resolve()
             (path / "lost+found").mkdir(parents=True, mode=0o700)
             self.call("POST", "/api/v1/persistentvolumes", {"metadata": {"name": f"v{number}"}, "spec": {
                 "capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": str(path)},
+                "storageClassName": "zonal",
+                "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [in_zone]}]}},
             }})
 
     def request(self, method: str, path: str, body: Object | None = None) -> tuple[int, bytes]:
@@ -159,6 +169,8 @@ class Cluster:
         for entry in spec.get("env", []):
             if "value" in entry:
                 variables[entry["name"]] = expand(entry["value"], variables)
+            elif label := re.fullmatch(r"metadata\.labels\['(.*)'\]", entry["valueFrom"]["fieldRef"]["fieldPath"]):
+                variables[entry["name"]] = pod["metadata"]["labels"].get(label[1], "")
             else:
                 section, field = entry["valueFrom"]["fieldRef"]["fieldPath"].split(".")
                 variables[entry["name"]] = pod[section][field]
@@ -197,7 +209,7 @@ class Cluster:
                 "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": since}],
             }})
 
-        container.start([expand(word, variables) for word in spec["command"] + spec["args"]])
+        container.start([expand(word, variables) for word in spec["command"] + spec.get("args", [])])
         report("Running", False)
         probes, ready = Probes(spec, address), False
         while not deleted.wait(0.2) and container.process.poll() is None:
@@ -241,7 +253,7 @@ class Probes:
             elif self.failures[kind] >= probe["failureThreshold"]:
                 assert kind == "readinessProbe", f"the {kind} of {self.address} failed"
                 self.passing.discard(kind)
-        return "readinessProbe" in self.passing
+        return "readinessProbe" in self.passing or "readinessProbe" not in self.spec
 
     def passes(self, probe: Object) -> bool:
         [port] = [each["containerPort"] for each in self.spec["ports"] if each["name"] == probe["httpGet"]["port"]]

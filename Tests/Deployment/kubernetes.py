@@ -22,13 +22,21 @@ from kubelet import CORE, SEARCH, ZONES, Cluster, Object, Probes
 MANIFESTS = Path("Packaging/kubernetes")
 # `kubectl exec` needs a real kubelet.
 PREAMBLE = """kubectl() {
-    if [ "${3-}" = exec ]; then sh "$4.exec" "${@:6}"; else command kubectl "$@"; fi
+    case "${3-} ${4-}" in
+    "exec -i") sh "$5.exec" "${@:7}" ;;
+    exec*) sh "$4.exec" "${@:6}" </dev/null ;;
+    *) command kubectl "$@" ;;
+    esac
 }
 """
 
 
-def guide(name: str) -> str:
-    return run("bash", "-euo", "pipefail", "-c", PREAMBLE + example("kubernetes.md", name))
+def script(name: str, variant: str) -> str:
+    return PREAMBLE + example("kubernetes.md", name).replace(f"-k {MANIFESTS}/base", f"-k {MANIFESTS}/{variant}")
+
+
+def guide(name: str, variant: str = "base") -> str:
+    return run("bash", "-euo", "pipefail", "-c", script(name, variant))
 
 
 def edit(file: str, old: str, new: str) -> None:
@@ -83,6 +91,9 @@ def check_validation(variant: str) -> None:
 
 def check_placement() -> None:
     assert sorted(ZONES[pod["spec"]["nodeName"]] for pod in members().values()) == ["a", "b", "c"]
+    zones = kvctl("member", "list", "--zones")
+    for name, pod in members().items():
+        assert re.search(rf"{name}\b.*\b{ZONES[pod['spec']['nodeName']]}\b", zones), zones
     pod = members()["martlet-0"]
     spec = pod["spec"]["containers"][0]
     limit = int(spec["resources"]["limits"]["memory"].removesuffix("Gi")) << 30
@@ -130,8 +141,7 @@ def rolling_restart(variant: str) -> None:
     before = members()
     with writes(variant):
         edit("base/kustomization.yaml", "newTag: 0.4.0", "newTag: next")
-        script = example("kubernetes.md", "upgrade").replace("kubernetes/base", f"kubernetes/{variant}")
-        with subprocess.Popen(["bash", "-ec", PREAMBLE + script], stdout=subprocess.DEVNULL) as rollout:
+        with subprocess.Popen(["bash", "-ec", script("upgrade", variant)], stdout=subprocess.DEVNULL) as rollout:
             fewest = 3
             while rollout.poll() is None:
                 fewest = min(fewest, len(ready()))
@@ -149,6 +159,30 @@ def backup() -> None:
     file = re.search(r"Snapshot saved at (\S+)", Path(f"{job.name}.log").read_text())[1]
     summary = json.loads(run(*job.sandbox, "kvctl", "snapshot", "status", file, "-w", "json"))
     assert summary["totalKey"] >= len(kvctl("get", "--prefix", "/load/", "--keys-only").split()) > 0
+
+
+def restore(variant: str) -> None:
+    """Restores the backup job's file after two volumes are lost."""
+    expected = kvctl("get", "--prefix", "/load/")
+    kvctl("put", "/load/after-the-backup", "value")
+    os.environ["file"] = guide("list").split()[-1]
+    guide("fetch")
+    guide("idle")
+    until(lambda: len(ready()) == 3, "the idle pods run")
+    for lost in "martlet-0", "martlet-1":
+        run("bash", "-ec", script("discard", variant).replace("martlet-1", lost))
+    whole = Path("backup.snap").read_bytes()
+    Path("backup.snap").write_bytes(whole[:-100])
+    assert subprocess.run(["bash", "-c", script("restore", variant)], capture_output=True, check=False).returncode == 1
+    assert "data" in run(*cluster.containers["martlet-2"].sandbox, "ls", "/var/lib/martlet").split()
+    Path("backup.snap").write_bytes(whole)
+    guide("restore")
+    edit("base/kustomization.yaml", "STATE=new", "STATE=existing")
+    guide("resume", variant)
+    expect_voters(3)
+    check_placement()
+    for name in members():
+        assert kvctl("get", "--prefix", "/load/", "--consistency=s", pod=name) == expected
 
 
 def eviction() -> None:
@@ -171,6 +205,7 @@ def lost_volume() -> None:
         return re.search(r"(\w+), started, martlet-1,", kvctl("member", "list"))[1]
 
     old, old_pod = member_id(), cluster.containers["martlet-1"]
+    Path("martlet-1.log").write_text("")
     with writes("base"):
         guide("discard")
         until(lambda: cluster.containers["martlet-1"] is not old_pod, "the pod is created again")
@@ -187,11 +222,12 @@ def lost_volume() -> None:
 def scaling() -> None:
     with writes("base"):
         edit("base/statefulset.yaml", "replicas: 3", "replicas: 4")
-        edit("base/statefulset.yaml", ':2380"', ":2380,\\\n              " + example("kubernetes.md", "entry").strip())
-        edit("base/kustomization.yaml", "STATE=new", "STATE=existing")
+        entry = ":2380,\\\n                " + example("kubernetes.md", "entry").strip()
+        edit("base/statefulset.yaml", ':2380"', entry)
         guide("grow")
         expect_voters(4)
         edit("base/statefulset.yaml", "replicas: 4", "replicas: 3")
+        edit("base/statefulset.yaml", entry, ':2380"')
         cluster.removed.add("martlet-3")
         guide("shrink")
         expect_voters(3)
@@ -220,11 +256,12 @@ def exercise(variant: str) -> None:
     expect_voters(3)
     check_placement()
     steps: list[tuple[str, Callable[[], None]]] = [("rolling upgrade", lambda: rolling_restart(variant))]
-    steps += [("backup job", backup)]
+    recovery = [("backup job", backup), ("restore", lambda: restore(variant))]
     if variant == "tls":
-        steps += [("mTLS", check_tls)]
+        steps += [("mTLS", check_tls), *recovery]
     else:
-        steps += [("eviction", eviction), ("lost volume", lost_volume), ("scaling", scaling)]
+        steps += [("eviction", eviction), ("lost volume", lost_volume), *recovery]
+        steps += [("lost volume after the restore", lost_volume), ("scaling", scaling)]
     for name, step in steps:
         print(f"kubernetes {variant}: {name}", flush=True)
         step()

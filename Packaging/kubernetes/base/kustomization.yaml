@@ -8,6 +8,7 @@ resources:
   - statefulset.yaml
   - disruption-budget.yaml
   - backup.yaml
+  - backup-reader.yaml
 images:
   - name: martlet
     newName: martlet

@@ -53,10 +53,6 @@ spec:
             - --listen-metrics-urls=http://[::]:2381
             - --advertise-client-urls=$(SCHEME)://$(POD_NAME).martlet-members.$(NAMESPACE).svc:2379
             - --initial-advertise-peer-urls=$(SCHEME)://$(POD_NAME).martlet-members.$(NAMESPACE).svc:2380
-            - "--initial-cluster=\
-              martlet-0=$(SCHEME)://martlet-0.martlet-members.$(NAMESPACE).svc:2380,\
-              martlet-1=$(SCHEME)://martlet-1.martlet-members.$(NAMESPACE).svc:2380,\
-              martlet-2=$(SCHEME)://martlet-2.martlet-members.$(NAMESPACE).svc:2380"
           envFrom:
             - configMapRef:
                 name: martlet
@@ -69,6 +65,17 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # Kubernetes copies this label from the node. Without it, the member has no zone.
+            - name: MARTLET_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # A variable, because the restore procedure reads it too.
+            - name: MARTLET_INITIAL_CLUSTER
+              value: "\
+                martlet-0=$(SCHEME)://martlet-0.martlet-members.$(NAMESPACE).svc:2380,\
+                martlet-1=$(SCHEME)://martlet-1.martlet-members.$(NAMESPACE).svc:2380,\
+                martlet-2=$(SCHEME)://martlet-2.martlet-members.$(NAMESPACE).svc:2380"
           ports:
             - name: client
               containerPort: 2379
