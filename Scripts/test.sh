@@ -67,7 +67,7 @@ count=$(awk '/ Test run with [0-9]+ test/ { sum += $5 } END { print sum }' "$log
 if [ -e "$logs/failed" ]; then
     while read -r target; do
         echo "failed: $target"
-        grep -m 20 -A 12 '✘.*recorded an issue' "$logs/$target.log" || tail -n 40 "$logs/$target.log"
+        grep -m 20 -A 24 '✘.*recorded an issue' "$logs/$target.log" || tail -n 40 "$logs/$target.log"
     done <"$logs/failed"
     echo "✘ Test run with $count tests failed after $SECONDS seconds."
     exit 1

@@ -18,6 +18,28 @@ GRANTS = {
     "carol": [("READ", "/"), ("READ", "martlet/"), ("READWRITE", "/limited/own/")],
 }
 tokens: dict[str, str] = {}
+# Counts the bytes that the page reads. What the browser has buffered of a cancelled response depends
+# on timing, and so does the size of the last chunk before the cancellation.
+COUNT_RECEIVED = """(() => {
+    window.received = 0;
+    const reader = ReadableStreamDefaultReader.prototype;
+    const { read, cancel } = reader;
+    reader.read = async function () {
+        const part = await read.call(this);
+        this.last = part.value?.length ?? 0;
+        window.received += this.last;
+        return part;
+    };
+    reader.cancel = function () {
+        window.received -= this.last;
+        return cancel.call(this);
+    };
+    Response.prototype.json = async function () {
+        const text = await this.text();
+        window.received += text.length;
+        return JSON.parse(text);
+    };
+})()"""
 
 
 def add_users() -> None:
@@ -69,7 +91,9 @@ def stage(prefix: str, values: dict[str, str]) -> None:
 
 
 def buttons(page: Page) -> list[str]:
-    return [button.text for button in page.all("#view button") if button.is_displayed()]
+    """Reads them at once, because a view can replace them when it refreshes."""
+    return page.driver.execute_script("""return [...document.querySelectorAll('#view button')]
+        .filter((button) => button.checkVisibility()).map((button) => button.innerText)""")
 
 
 def shows_author_rule_and_history(page: Page) -> None:
@@ -286,9 +310,10 @@ def lists_and_searches_values(page: Page) -> None:
     page.until("the values are listed",
                lambda: page.texts(".entries .preview") == ["<b>one", "empty", "2 B, binary", "gone"])
     page.press("/", "db.example (")
+    # A pause in the typing starts a search for the text so far, which finds the same keys.
+    page.shows(".entries mark", "DB.example (")
     page.shows(".foot", "2 keys found.")
     assert page.texts(".entries a") == ["b/deep\n… host: DB.example (main) …", "db.example (old)\ngone"]
-    assert page.texts(".entries mark") == ["DB.example ("]
     page.all("#keys-only")[0].click()
     page.shows(".foot", "1 key found.")
 
@@ -303,16 +328,16 @@ def lists_and_searches_values(page: Page) -> None:
 
 def bounds_the_values_that_it_reads(page: Page) -> None:
     def received() -> int:
-        return page.driver.execute_script(
-            "return performance.getEntries().reduce((sum, entry) => sum + (entry.decodedBodySize ?? 0), 0)")
+        return page.driver.execute_script("return window.received")
 
+    page.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": COUNT_RECEIVED})
     # The small values make the steps grow just before the large ones begin.
     call("kv/txn", writes(**{f"/large/a{number:02}": "small" for number in range(20)}))
     for number in range(60):
         put(f"/large/b{number:02}", "x" * 500_000 + ("needle" if number == 59 else ""))
     open_as(page, "root", "#/keys?in=/large/")
     page.shows(".browser", "Stopped after 4.0 MB of values")
-    assert received() < 8_000_000, received()
+    assert 0 < received() < 8_000_000, received()
     shown = len([text for text in page.texts(".entries .preview") if text])
     page.click("Load more values")
     page.until("more values are shown", lambda: len([text for text in page.texts(".entries .preview") if text]) > shown)

@@ -57,13 +57,12 @@ def run(defaults: list[Callable[[browser.Page], None]], by_name: dict) -> None:
     driver = browser.start()
     try:
         for behaviour in [by_name[name] for name in sys.argv[2:]] or defaults:
-            print(behaviour.__name__, file=sys.stderr)
             page = browser.Page(driver, port)
             behaviour(page)
             # What the browser says of calls that failed, and of other members, is no fault of the page.
             faults = [text for text in page.complaints()
                       if "Failed to load resource" not in text and "CORS policy" not in text]
-            assert not faults, faults
+            assert not faults, (behaviour.__name__, faults)
     finally:
         driver.quit()
     print("ok")
