@@ -314,6 +314,7 @@ def lists_and_searches_values(page: Page) -> None:
     page.shows(".entries mark", "DB.example (")
     page.shows(".foot", "2 keys found.")
     assert page.texts(".entries a") == ["b/deep\n… host: DB.example (main) …", "db.example (old)\ngone"]
+    assert page.texts(".entries mark") == ["DB.example ("]
     page.all("#keys-only")[0].click()
     page.shows(".foot", "1 key found.")
 
