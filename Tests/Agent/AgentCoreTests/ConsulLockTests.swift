@@ -137,6 +137,18 @@ struct ConsulLockTests {
         #expect(results([operation(.getTree, "")])?.count == 63)
     }
 
+    @Test("repeated reads count towards the limits of a result, before anything is written")
+    mutating func resultBounds() {
+        _ = run([operation(.set, "big/1", String(repeating: "x", count: 400_000))])
+        for read in [operation(.get, "big/1"), operation(.getTree, "big/")] {
+            #expect(results(Array(repeating: read, count: 41))?.count == 41)
+            #expect(run(Array(repeating: read, count: 42) + [operation(.set, "c")]) == .tooLarge)
+        }
+        #expect(store[Array("c".utf8)] == nil)
+        for group in 0..<5 { _ = run((0..<60).map { operation(.set, "many/\(group)/\($0)") }) }
+        #expect(run(Array(repeating: operation(.getTree, "many/"), count: 64)) == .tooLarge)
+    }
+
     @Test("a stale read is as old as the last contact that it includes")
     func staleness() {
         let start: NIODeadline = .now()

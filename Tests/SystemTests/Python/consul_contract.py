@@ -175,8 +175,14 @@ def external(api):
     ]:
         response = api.call("PUT", "catalog/register", body)
         assert response.status == status and response.body.startswith(text), (body, response)
-    for _ in range(2):
-        change("deregister")
+    timed = {"TCP": "10.1.1.1:5", "Interval": 90 * 10**9, "Timeout": "1500ms"}
+    change("register", SkipNodeUpdate=True, Check={"Name": "timed", "Definition": timed})
+    [stored] = [c["Definition"] for c in api.get("health/node/ext").json if c["CheckID"] == "timed"]
+    assert stored == {**timed, "Interval": "1m30s", "Timeout": "1.5s"}, stored
+    invalid = {"Node": "ext", "SkipNodeUpdate": True, "Check": {"Name": "z", "Definition": {"Interval": "soon"}}}
+    assert api.call("PUT", "catalog/register", invalid).status == 400
+    for name in "EXT", "ext":
+        change("deregister", Node=name)
         assert api.get("catalog/node/ext").json is None and ids(api, "health/service/many") == []
 
 

@@ -137,6 +137,29 @@ def checks(api):
         assert response.status == 500 and text in response.body.decode(), response
 
 
+def brief_failures(api):
+    """A holder is fenced as soon as its check's failure is visible, and a recovery changes nothing."""
+    api.put("agent/check/register", {"Name": "flap", "TTL": "10m", "Status": "passing"})
+    for number in range(5):
+        session = create_when_known(api, {"NodeChecks": ["flap"], "LockDelay": 0})
+        assert api.put(f"kv/flap?acquire={session}") == b"true"
+        api.put("agent/check/fail/flap")
+        assert wait_for(lambda: "flap" in [check["CheckID"] for check in api.get("health/state/critical").json])
+        fenced = txn(api, operation("check-session", "flap", Session=session), operation("set", "late", b"x"))
+        api.put("agent/check/pass/flap")
+        assert fenced.status == 409 and api.get("session/info/" + session).json == [], number
+    api.put("agent/check/deregister/flap")
+
+
+def external_nodes(api):
+    api.put("catalog/register", {"Node": "ext", "Address": "10.1.1.1"})
+    response = api.call("PUT", "session/create", {"Node": "ext"})
+    assert response.status == 500 and b"Missing check 'serfHealth' registration" in response.body, response
+    session = create(api, Node="ext", Checks=[])
+    assert [entry["ID"] for entry in api.get("session/node/ext").json] == [session]
+    assert api.put(f"kv/ext?acquire={session}") == b"true"
+
+
 def transactions(api):
     session = create(api)
     api.put("kv/t/old", "0")
@@ -167,6 +190,7 @@ def transactions(api):
         (12, f'failed session check for key "t/l", current session "{session}" != "{UNKNOWN}"'),
         (13, "failed to check session, key \"t/x\" doesn't exist"), (14, 'unknown KV verb "x"')]
     assert api.get("kv/t/c").status == 404
+    assert failures(api, operation("get", 't/"\n')) == [(0, r'key "t/\"\n" doesn' + "'t exist")]
     assert failures(api, operation("get", "t/x"), operation("get-tree", "")) == [(1, "Must provide key")]
 
     read = txn(api, operation("check-index", "t/a", Index=index))
@@ -201,6 +225,8 @@ def errors(api):
         (405, "GET", "txn", None, "method"), (400, "PUT", "txn", "", ""), (400, "PUT", "txn", {}, ""),
         (400, "PUT", "txn", '[{"KV": {"Verb": "get", "Key": "a", "X": 1}}]', ""),
         (400, "PUT", "txn", '[{"KV": {"Verb": "set", "Key": "a", "Value": "!"}}]', ""),
+        (400, "PUT", "txn", '[{"KV": {"Verb": "set", "Key": "a", "Value": "YQ"}}]', ""),
+        (400, "PUT", "txn?stale&consistent", json.dumps([operation("get", "a")]), "Cannot specify"),
         (413, "PUT", "txn", json.dumps([operation("get", "a")] * 65), "Transaction contains too many operations"),
         (413, "PUT", "txn", json.dumps([operation("set", "a", bytes(385 << 10))]), "Request body"),
     ]:
@@ -209,7 +235,7 @@ def errors(api):
 
 
 def check(api):
-    for part in sessions, locks, checks, transactions, errors:
+    for part in sessions, locks, checks, brief_failures, external_nodes, transactions, errors:
         part(api)
         print(part.__name__, "passed")
 

@@ -40,9 +40,8 @@ final class ConsulAPI: Sendable {
             machine: machine, services: services, monitor: monitor, catalog: catalog,
             members: StoreMembers(client: client))
         external = ExternalCatalog(client: client, keys: settings.instances, catalog: catalog)
-        stored = StoreRoutes(client, settings, access, registrar: registrar, log: log) {
-            await registrar.hasReadPrevious ? await monitor.checkStatuses : nil
-        }
+        stored = StoreRoutes(
+            client, settings, access, monitor: monitor, registrar: registrar, log: log)
         self.access = access
         self.registrar = registrar
     }

@@ -36,6 +36,11 @@ package actor HealthMonitor {
     private var earlier: [ServiceInstance] = []
     private var ttlStates: TTLStates
     private var pendingSave: Task<Void, Never>?
+    private var failureObserver: (@Sendable (Set<String>) async -> Void)?
+    /// The IDs of the checks that were not critical after the last change.
+    private var healthyChecks: Set<String> = []
+    /// The calls of `failureObserver` that have not returned.
+    private var failureNotices: Set<Task<Void, Never>> = []
 
     /// Receives the instances to register whenever one changes, and whether the list is complete.
     package typealias Publish =
@@ -72,7 +77,14 @@ package actor HealthMonitor {
     var checkStatuses: [String: ServiceInstance.Status]? {
         guard coverage > .partial else { return nil }
         let checks = services.values.flatMap { zip($0.health.definition.checks, $0.health.checks) }
-        return Dictionary(checks.map { ($0.id, $1.status) }) { $1 }
+        return Dictionary(checks.map { ($0.id, $1.status) }, uniquingKeysWith: max)
+    }
+
+    /// Passes on the IDs of checks that turn critical or are removed, however briefly. Nothing is
+    /// published until the observer returns.
+    func observeFailures(_ observer: @escaping @Sendable (Set<String>) async -> Void) {
+        failureObserver = observer
+        healthyChecks = Set(checkStatuses?.filter { $0.value != .critical }.keys.map(\.self) ?? [])
     }
 
     /// Cancels all checks.
@@ -343,12 +355,27 @@ package actor HealthMonitor {
         await publishIfChanged()
     }
 
+    private func announceFailures() async {
+        if let failureObserver, let statuses = checkStatuses {
+            let healthy: Set<String> = Set(statuses.filter { $0.value != .critical }.keys)
+            let failed: Set<String> = healthyChecks.subtracting(healthy)
+            healthyChecks = healthy
+            if !failed.isEmpty { failureNotices.insert(Task { await failureObserver(failed) }) }
+        }
+        while let notice = failureNotices.first {
+            await notice.value
+            failureNotices.remove(notice)
+        }
+    }
+
     private func publishIfChanged() async {
+        await announceFailures()
         if coverage > .partial, let node = services[Self.nodePlace]?.health {
             let checks: [ServiceInstance.Check] = node.results + node.definition.maintenanceChecks
             if checks != publishedNode {
                 publishedNode = checks
                 await publishNode(checks)
+                await announceFailures()
             }
         }
         let now = ContinuousClock.now

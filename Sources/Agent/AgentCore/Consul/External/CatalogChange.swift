@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVDiscovery
+import Settings
 
 /// A request to `catalog/register` or `catalog/deregister`.
 struct CatalogChange: Sendable {
@@ -24,6 +25,10 @@ struct CatalogChange: Sendable {
         case deregisterCheck(String)
         case deregisterNode
     }
+
+    private static let durationFields: [String] = [
+        "interval", "timeout", "ttl", "deregister_critical_service_after",
+    ].map(FileObject.normalized)
 
     let node: String
     let action: Action
@@ -92,7 +97,7 @@ struct CatalogChange: Sendable {
 
     private static func check(_ source: FileNode, on node: String) throws -> Check {
         var object = try FileObject(source, "a check")
-        if let other = try object.string("node"), other != node {
+        if let other = try object.string("node"), other.lowercased() != node.lowercased() {
             throw ConsulError(
                 .internalServerError, "check node \"\(other)\" does not match node \"\(node)\"")
         }
@@ -127,8 +132,17 @@ struct CatalogChange: Sendable {
             guard case .text(let text) = member.node.value else {
                 throw .unsupported("\(member.name) in the Definition of an external check")
             }
-            fields[member.name] = text
+            let isDuration: Bool = durationFields.contains(FileObject.normalized(member.name))
+            fields[member.name] = isDuration ? try duration(text, of: member.name) : text
         }
         return fields
+    }
+
+    /// Go's clients send nanoseconds, but decode only a duration with a unit.
+    private static func duration(_ text: String, of name: String) throws(ConsulError) -> String {
+        guard let nanoseconds = Int64(text) ?? GoDuration.signedNanoseconds(text) else {
+            throw RequestFields.invalid("\(name) must be a duration, as in 10s")
+        }
+        return GoDuration.text(nanoseconds: nanoseconds)
     }
 }

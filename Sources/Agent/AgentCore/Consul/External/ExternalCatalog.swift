@@ -41,7 +41,8 @@ struct ExternalCatalog: Sendable {
     private func attempt(
         _ change: CatalogChange, until deadline: NIODeadline
     ) async throws(ConsulError) -> Bool {
-        let key: String = NodeRecord.key(of: change.node, keys)
+        let name: String = await catalog.view.spelling(ofNode: change.node)
+        let key: String = NodeRecord.key(of: name, keys)
         let pair: Etcd.KeyValue?
         do { pair = try await client.get(key) } catch { throw ConsulError(store: error) }
         try await catalog.catchUp(until: deadline)
@@ -51,17 +52,19 @@ struct ExternalCatalog: Sendable {
         }
         let record: NodeRecord? = pair.flatMap { NodeRecord(Array($0.value)) }
         // The view can be newer than the record, and then its instances do not belong to it.
-        guard view.known.nodes[change.node] == record else { return false }
-        let before = view.known.directory.filter { $0.node == change.node }.map(\.withoutOverride)
-        guard change.node != view.ownNode.name,
+        guard view.spelling(ofNode: change.node) == name, view.known.nodes[name] == record else {
+            return false
+        }
+        let before = view.known.directory.filter { $0.node == name }.map(\.withoutOverride)
+        guard name != view.ownNode.name,
             record?.external != nil || pair == nil && before.isEmpty
         else {
             throw ConsulError(
                 .conflict,
-                "an agent or etcd client maintains the node \(change.node); change its services "
+                "an agent or etcd client maintains the node \(name); change its services "
                     + "there, or use another node name")
         }
-        var node = ExternalNode(name: change.node, record: record, instances: before)
+        var node = ExternalNode(name: name, record: record, instances: before)
         try node.apply(change.action)
         let batches: [[Etcd.RequestOp]] = batches(from: before, to: node.instances)
         guard node.record != record || batches.contains(where: { !$0.isEmpty }) else { return true }
@@ -114,5 +117,16 @@ struct ExternalCatalog: Sendable {
             bytes += write[0].requestPut.value.count
         }
         return batches
+    }
+}
+
+extension CatalogView {
+    /// The name under which a node is stored. As in Consul, letter case does not distinguish nodes.
+    fileprivate func spelling(ofNode name: String) -> String {
+        guard known.nodes[name] == nil else { return name }
+        let (wanted, names) = (name.lowercased(), Set(known.all.map(\.node)))
+        guard !names.contains(name) else { return name }
+        return names.union(known.nodes.keys).union([ownNode.name])
+            .filter { $0.lowercased() == wanted }.min() ?? name
     }
 }

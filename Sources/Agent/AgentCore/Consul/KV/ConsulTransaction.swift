@@ -38,6 +38,8 @@ struct ConsulTransaction {
 
     /// The keys that all `get-tree` operations can return, in equal shares.
     static let maxTreeKeys: Int = 16_384
+    /// The keys and values in the results. Operations can repeat, so the store's size is no bound.
+    static let maxResultBytes: Int = 16 << 20
     private static let maxAttempts: Int = 32
     private static let maxSettledPerCommit: Int = 32
 
@@ -112,12 +114,13 @@ struct ConsulTransaction {
         return settle()
     }
 
-    private var trees: Set<ExposedKeys.Interval> {
-        Set(operations.filter { $0.verb == .getTree }.flatMap { exposed.intervals(under: $0.key) })
+    private var trees: [ExposedKeys.Interval] {
+        operations.filter { $0.verb == .getTree }.flatMap { exposed.intervals(under: $0.key) }
     }
 
     private func treeReads(limit: Int64) -> [Etcd.RequestOp] {
-        trees.flatMap { tree in families.map { .read(tree.shifted(under: $0).range, limit: limit) }
+        Set(trees).flatMap { tree in
+            families.map { .read(tree.shifted(under: $0).range, limit: limit) }
         }
     }
 
@@ -170,6 +173,7 @@ struct ConsulTransaction {
     private mutating func evaluate() -> Step {
         let evaluation: KVEvaluation = KVEvaluation(operations, on: stored, exposed: exposed)
         guard evaluation.failures.isEmpty else { return .finish(.failed(evaluation.failures)) }
+        guard evaluation.resultBytes <= Self.maxResultBytes else { return .finish(.tooLarge) }
         let commit: KVCommit = KVCommit(
             evaluation, on: stored, exposed: exposed, families: families)
         guard !commit.writes.isEmpty else { return succeed(evaluation, at: 0) }

@@ -1,5 +1,6 @@
 import ConsulRecords
 import FoundationEssentials
+import JSONCoding
 import KVClient
 
 /// Applies a transaction's operations in order to the keys that were read, as Consul would.
@@ -37,6 +38,12 @@ struct KVEvaluation {
         run(operations) { state, operation throws(KVFailure) in try state.checkDelay(operation) }
         guard failures.isEmpty else { return }
         run(operations) { state, operation throws(KVFailure) in try state.apply(operation) }
+    }
+
+    var resultBytes: Int {
+        results.reduce(0) {
+            $0 + $1.entry.pair.key.count + ($1.hasValue ? $1.entry.pair.value.count : 0)
+        }
     }
 
     private mutating func run(
@@ -199,5 +206,5 @@ struct KVEvaluation {
 }
 
 extension KVOperation {
-    fileprivate var quotedKey: String { "\"\(String(decoding: key, as: UTF8.self))\"" }
+    fileprivate var quotedKey: String { JSON.quoted(String(decoding: key, as: UTF8.self)) }
 }

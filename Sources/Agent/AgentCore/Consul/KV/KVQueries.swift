@@ -332,10 +332,17 @@ actor KVQueries {
     private func keepContact() async {
         var clusterID: UInt64?
         var nextLoss: NIODeadline = .now()
-        repeat {
+        var pause: Duration = .zero
+        while (try? await Task.sleep(for: pause)) != nil {
             let sent: NIODeadline = .now()
-            // A probe ends with the deadline, so that queries fail on time.
-            let left: TimeAmount = max(contact.deadline(), nextLoss) - sent
+            if probeError != nil, sent >= max(contact.deadline(), nextLoss) {
+                // Queries with `?stale` go on, and find out whether a member is left.
+                nextLoss = sent + .seconds(StoreContact.limitSeconds)
+                signals.fireAll()
+            }
+            // Probes and pauses end with the deadline, so that queries fail on time.
+            let loss: NIODeadline = max(contact.deadline(), nextLoss)
+            let left: TimeAmount = loss - sent
             do throws(KVClientError) {
                 let header: Etcd.ResponseHeader? = try await store.client.confirmLeader(
                     reading: probedKey,
@@ -350,17 +357,13 @@ actor KVQueries {
                 for (selection, waiting) in dependents where waiting.isPolled {
                     signals.fire(selection)
                 }
+                pause = Self.probeInterval
             } catch {
                 probeError = error
-                if .now() >= max(contact.deadline(), nextLoss) {
-                    // Queries with `?stale` go on, and find out whether a member is left.
-                    nextLoss = .now() + .seconds(StoreContact.limitSeconds)
-                    signals.fireAll()
-                }
+                pause = min(Self.failedProbeInterval, Duration(max(loss - .now(), .zero)))
             }
             await watches.cancelIdle()
-        } while (try? await Task.sleep(
-            for: probeError == nil ? Self.probeInterval : Self.failedProbeInterval)) != nil
+        }
     }
 
     /// After a restore, the revisions of the previous cluster mean nothing.

@@ -238,8 +238,9 @@ struct KVStore: Sendable {
         case .tooLarge:
             throw ConsulError(
                 .payloadTooLarge,
-                "the transaction involves too many locks or trees, or its trees have more than "
-                    + "\(ConsulTransaction.maxTreeKeys) keys; split it")
+                "the transaction involves too many locks or trees, or returns more than "
+                    + "\(ConsulTransaction.maxTreeKeys) keys or "
+                    + "\(ConsulTransaction.maxResultBytes >> 20) MiB; split it")
         case .contended:
             throw ConsulError(
                 .internalServerError, "other clients keep changing these keys; retry the request")

@@ -12,7 +12,7 @@ struct StoreRoutes: Sendable {
 
     init(
         _ client: KVClient, _ settings: AgentSettings, _ access: ConsulAccess,
-        registrar: Registrar, log: Logger, checkStatuses: @escaping SessionChecks.Statuses
+        monitor: HealthMonitor, registrar: Registrar, log: Logger
     ) {
         let node: String = settings.machine.node
         let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
@@ -28,7 +28,8 @@ struct StoreRoutes: Sendable {
         transactions = TxnRoute(sessions: sessionStore)
         sessions = SessionRoutes(
             sessions: sessionStore,
-            checks: SessionChecks(sessionStore, log: log, statuses: checkStatuses), queries: queries
+            checks: SessionChecks(sessionStore, monitor: monitor, registrar: registrar, log: log),
+            queries: queries
         )
         sweeper = SessionSweeper(sessions: sessionStore, log: log)
     }

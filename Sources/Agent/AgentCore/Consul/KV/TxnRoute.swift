@@ -13,6 +13,9 @@ struct TxnRoute: Sendable {
         try request.require(.PUT)
         try KVRoutes.checkSize(request)
         let operations: [KVOperation] = try Self.operations(in: request.body)
+        let isRead: Bool = !operations.contains(where: \.verb.writes)
+        // As in Consul, a read validates the options of a query, although it never blocks.
+        if isRead { _ = try BlockingOptions(request) }
         let rejections: [KVFailure] = operations.enumerated().compactMap { position, operation in
             rejection(of: operation).map { KVFailure(position: position, message: $0) }
         }
@@ -20,7 +23,7 @@ struct TxnRoute: Sendable {
             rejections.isEmpty
             ? try await sessions.transact(operations)
             : .failure(KVFailures(all: rejections))
-        return Self.response(outcome, isRead: !operations.contains(where: \.verb.writes))
+        return Self.response(outcome, isRead: isRead)
     }
 
     private func rejection(of operation: KVOperation) -> String? {
@@ -55,8 +58,10 @@ struct TxnRoute: Sendable {
         let fields = try RequestFields(
             node, "KV",
             known: ["verb", "key", "value", "flags", "index", "session", "namespace", "partition"])
-        guard let value = Base64.decode(try fields.bytes("Value") ?? []) else {
-            throw RequestFields.invalid("Value must be in base64")
+        // Without its padding, the text is more likely a value that was never encoded.
+        let encoded: [UInt8] = (try fields.bytes("Value") ?? []).filter { $0 != 0x0a && $0 != 0x0d }
+        guard encoded.count.isMultiple(of: 4), let value = Base64.decode(encoded) else {
+            throw RequestFields.invalid("Value must be in base64, with padding")
         }
         return KVOperation(
             verb: KVOperation.Verb(try fields.string("Verb") ?? ""),

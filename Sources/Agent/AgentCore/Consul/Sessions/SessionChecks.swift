@@ -7,55 +7,70 @@ import Logging
 ///
 /// Such a session also ends with this agent, so it cannot outlast the only one who can judge it.
 actor SessionChecks {
-    /// The status of each check of this node by its ID; nil until they are known after a restart.
-    typealias Statuses = @Sendable () async -> [String: ServiceInstance.Status]?
-
     private static let interval: Duration = .milliseconds(250)
     /// Sessions that have ended otherwise are forgotten at this interval.
     private static let reloadInterval: Duration = .seconds(300)
     private static let retryInterval: Duration = .seconds(2)
+    /// How long a failure stays unpublished while the store does not confirm its sessions' end.
+    private static let endWait: Duration = .seconds(2)
+    private static let maxConcurrentEnds: Int = 32
 
     private let sessions: SessionStore
-    private let statuses: Statuses
+    private let monitor: HealthMonitor
+    private let registrar: Registrar
     private let log: Logger
     /// The checks by session ID. A session is added before its creation, whose response can be
     /// lost.
     private var watched: [String: Set<String>] = [:]
     private var creating: Set<String> = []
+    /// The failed check of each session that must end, even if that check has recovered.
+    private var failed: [String: String] = [:]
+    /// The checks that failed before the sessions of the agent's previous run were known; nil
+    /// afterwards.
+    private var earlyFailures: Set<String>? = []
 
-    init(_ sessions: SessionStore, log: Logger, statuses: @escaping Statuses) {
-        (self.sessions, self.statuses, self.log) = (sessions, statuses, log)
+    init(_ sessions: SessionStore, monitor: HealthMonitor, registrar: Registrar, log: Logger) {
+        (self.sessions, self.monitor, self.registrar, self.log) = (
+            sessions, monitor, registrar, log
+        )
     }
+
+    /// The status of each check of this node by its ID; nil until they are known after a restart.
+    private var statuses: [String: ServiceInstance.Status]? {
+        get async { await registrar.hasReadPrevious ? await monitor.checkStatuses : nil }
+    }
+
+    // MARK: - Creation
 
     /// Creates a session unless one of its checks is missing or critical.
     nonisolated func create(_ body: SessionBody) async throws(ConsulError) {
-        let checks: Set<String> = body.record.localChecks
-        guard !checks.isEmpty else { return try await sessions.create(body) }
+        guard !body.record.localChecks.isEmpty else { return try await sessions.create(body) }
         guard sessions.isOwn(node: body.record.node) else {
-            throw .unsupported(
-                "sessions with checks of another node; send the request to its agent")
-        }
-        guard let current = await statuses() else {
-            throw ConsulError(
-                .internalServerError, "the agent is loading its checks; retry the request")
-        }
-        if let problem = Self.problem(of: checks, current) {
-            throw ConsulError(.internalServerError, problem)
+            throw .unsupported("sessions with checks that this agent does not run")
         }
         try await watchAndCreate(body)
     }
 
     private func watchAndCreate(_ body: SessionBody) async throws(ConsulError) {
-        let id: String = body.record.id
-        watched[id] = body.record.localChecks
+        let (id, checks) = (body.record.id, body.record.localChecks)
+        // Watching first leaves no time in which a failure could be missed.
+        watched[id] = checks
         creating.insert(id)
         defer { creating.remove(id) }
+        if let problem = Self.problem(of: checks, await statuses) {
+            (watched[id], failed[id]) = (nil, nil)
+            throw ConsulError(.internalServerError, problem)
+        }
         try await sessions.create(body)
+        guard let check = failed[id] else { return }
+        await end(id)
+        throw ConsulError(.internalServerError, "Check '\(check)' is in critical state")
     }
 
     private static func problem(
-        of checks: Set<String>, _ statuses: [String: ServiceInstance.Status]
+        of checks: Set<String>, _ statuses: [String: ServiceInstance.Status]?
     ) -> String? {
+        guard let statuses else { return "the agent is loading its checks; retry the request" }
         for check in checks.sorted() {
             guard let status = statuses[check] else {
                 return "Missing check '\(check)' registration"
@@ -65,51 +80,87 @@ actor SessionChecks {
         return nil
     }
 
+    // MARK: - Failures
+
     /// Runs until the task is cancelled.
     func run() async {
+        await monitor.observeFailures { await self.handleFailure(of: $0) }
         var loaded: ContinuousClock.Instant?
         var pause: Duration = Self.interval
         while (try? await Task.sleep(for: pause)) != nil {
-            pause = Self.interval
+            await endFailed()
+            pause = failed.isEmpty ? Self.interval : Self.retryInterval
+            let isDue: Bool =
+                loaded.map { !watched.isEmpty && .now - $0 > Self.reloadInterval } ?? true
+            guard isDue, let agent = await sessions.ownAgent, await statuses != nil else {
+                continue
+            }
             do throws(ConsulError) {
-                try await endFailed()
-                let isDue: Bool =
-                    loaded.map { !watched.isEmpty && .now - $0 > Self.reloadInterval } ?? true
-                guard isDue, let agent = await sessions.ownAgent else { continue }
                 try await ConsulError.onStore { try await load(of: agent) }
                 loaded = .now
             } catch {
                 // Without permission for sessions, the agent has none.
-                if error.status == .forbidden { loaded = .now }
+                if error.status == .forbidden { (loaded, earlyFailures) = (.now, nil) }
                 pause = Self.retryInterval
             }
         }
     }
 
-    private func endFailed() async throws(ConsulError) {
-        guard !watched.isEmpty, let current = await statuses() else { return }
-        for (id, checks) in watched where !creating.contains(id) {
-            guard let problem = Self.problem(of: checks, current) else { continue }
-            try await sessions.destroy(id)
-            watched[id] = nil
-            log.notice("ended a session: \(problem)", metadata: ["session": "\(id)"])
+    private func handleFailure(of checks: Set<String>) async {
+        earlyFailures?.formUnion(checks)
+        var endsAny: Bool = false
+        for (id, own) in watched {
+            guard let check = own.intersection(checks).min() else { continue }
+            (failed[id], endsAny) = (check, true)
         }
+        if endsAny { _ = await withTimeout(Self.endWait) { await self.endFailed() } }
+    }
+
+    /// Gives up after the first batch with an error. `run` retries.
+    private func endFailed() async {
+        var ids: ArraySlice<String> = failed.keys.filter { !creating.contains($0) }[...]
+        while !ids.isEmpty {
+            let batch: ArraySlice<String> = ids.prefix(Self.maxConcurrentEnds)
+            await withTaskGroup { group in
+                for id in batch { group.addTask { await self.end(id) } }
+            }
+            guard batch.allSatisfy({ failed[$0] == nil }) else { return }
+            ids = ids.dropFirst(batch.count)
+        }
+    }
+
+    private func end(_ id: String) async {
+        guard (try? await sessions.destroy(id)) != nil else { return }
+        watched[id] = nil
+        guard let check = failed.removeValue(forKey: id) else { return }
+        log.notice(
+            "ended a session because its check is critical or was deregistered",
+            metadata: ["session": "\(id)", "check": "\(check)"])
     }
 
     /// Reads this agent's sessions, including those from before a restart.
     private func load(of agent: String) async throws {
-        var ended: Set<String> = Set(watched.keys).subtracting(creating)
+        let known: Set<String> = Set(watched.keys).subtracting(creating)
+        var stored: [String: Set<String>] = [:]
         if try await sessions.keys.client.get(ConsulKeys.agent(agent)) != nil {
             var scan: RangeScan = RangeScan(sessions.keys.client, .prefix(ConsulKeys.sessions))
             while let page = try await scan.next() {
                 for record in page.map(SessionRecord.init)
                 where record.agent == agent && !record.localChecks.isEmpty {
-                    watched[record.id] = record.localChecks
-                    ended.remove(record.id)
+                    stored[record.id] = record.localChecks
                 }
             }
         }
-        for id in ended { watched[id] = nil }
+        for id in known where stored[id] == nil { watched[id] = nil }
+        let found: [String: Set<String>] = stored.filter { watched[$0.key] == nil }
+        watched.merge(found) { $1 }
+        let early: Set<String> = earlyFailures.take() ?? []
+        guard let current = await statuses else { return }
+        for (id, checks) in found where failed[id] == nil {
+            failed[id] = checks.filter {
+                early.contains($0) || current[$0] ?? .critical == .critical
+            }.min()
+        }
     }
 }
 

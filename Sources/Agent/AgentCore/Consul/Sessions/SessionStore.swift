@@ -57,7 +57,15 @@ final class SessionStore: Sendable {
         var nodeLease: Int64 = 0
         if body.endsWithAgent || !isOwn(node: record.node) {
             nodeLease = try await agentLease(of: record.node)
-            if body.endsWithAgent { record.agent = Self.agentName(lease: nodeLease) }
+        }
+        if body.endsWithAgent {
+            guard nodeLease != 0 else {
+                throw ConsulError(
+                    .internalServerError,
+                    "Missing check '\(SessionRecord.agentCheck)' registration: the node has no "
+                        + "agent, so send \"Checks\": []")
+            }
+            record.agent = Self.agentName(lease: nodeLease)
         }
         let response: Etcd.TxnResponse = try await ConsulError.onStore {
             var lease: Int64 = 0
@@ -99,6 +107,7 @@ final class SessionStore: Sendable {
         }
     }
 
+    /// Returns 0 for an external node.
     private func agentLease(of name: String) async throws(ConsulError) -> Int64 {
         if isOwn(node: name) {
             if let lease = await ownLease { return lease }
@@ -110,10 +119,10 @@ final class SessionStore: Sendable {
         let record: Etcd.KeyValue? = try await ConsulError.onStore {
             try await client.get(Array(NodeRecord.key(of: name, instances).utf8))
         }
-        guard let lease = record?.lease, lease != 0 else {
+        guard let record else {
             throw ConsulError(.internalServerError, "Missing node registration")
         }
-        return lease
+        return record.lease
     }
 
     // MARK: - Renewal and end
