@@ -272,6 +272,13 @@ def keys(api):
     api.put("kv/large", b"x" * (512 << 10))
 
 
+def content(path, response):
+    """Consul lists a service's tags in random order."""
+    if path == "catalog/services":
+        return {name: sorted(tags) for name, tags in response.json.items()}
+    return response.status, response.body
+
+
 def blocking(api):
     for path, change, undo in [
         ("health/service/new", lambda: api.register(Name="new"), lambda: api.put("agent/service/deregister/new")),
@@ -293,7 +300,7 @@ def blocking(api):
         waiting = api.block(path, changed.index)
         undo()
         undone = waiting.result(30)
-        assert undone.index > changed.index and (undone.status, undone.body) == (first.status, first.body), path
+        assert undone.index > changed.index and content(path, undone) == content(path, first), path
         assert api.block(path, 1 << 62, "200ms").result().index == undone.index, path
 
 
