@@ -8,7 +8,7 @@ previous=
 for argument; do
     if [ "$previous" = -module-name ]; then
         case $argument in
-        kvctl | kvagent | ClientCommand | ArgumentParser | KVClient | KVRollouts | X509 | CryptoExtras | \
+        kvctl | kvagent | ClientCommand | ArgumentParser | KVRollouts | X509 | CryptoExtras | \
             AsyncHTTPClient | NIOHTTP2 | NIOSOCKS | NIOHTTPCompression)
             exec "$MARTLET_SWIFT_FRONTEND" "$@" -Onone
             ;;

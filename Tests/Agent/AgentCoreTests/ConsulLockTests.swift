@@ -12,6 +12,9 @@ struct ConsulLockTests {
     private static let seeds: Range<UInt64> = 0..<16
     private let exposed: ExposedKeys = ExposedKeys(allowed: [""], hidden: ["b/"])
     private var store: ModelStore = ModelStore()
+    /// Set to let transactions guess. Time stands still, so nothing in it expires.
+    private var recent: RecentKeys?
+    private var requestCount: Int = 0
 
     @Test("two holders never overlap, and a former holder cannot write")
     func mutualExclusion() {
@@ -35,13 +38,18 @@ struct ConsulLockTests {
         _ operations: [KVOperation], beforeCommit: ((inout Self) -> Void)? = nil
     ) -> ConsulTransaction.Outcome {
         var transaction: ConsulTransaction = ConsulTransaction(operations, exposed: exposed)
-        var (step, interference) = (transaction.start(), beforeCommit)
+        var (step, interference) = (
+            transaction.start { recent?.recall($0, at: .distantPast) }, beforeCommit
+        )
         while true {
             switch step {
-            case .finish(let outcome): return outcome
+            case .finish(let outcome):
+                recent?.remember(transaction.knownKeys, at: .distantPast)
+                return outcome
             case .grant(let seconds):
                 step = transaction.granted(store.grant(seconds: seconds, at: 0))
             case .send(let request):
+                requestCount += 1
                 if !request.isReadOnly { interference.take()?(&self) }
                 guard let response = store.run(request) else { return .contended }
                 step = transaction.received(response)
@@ -99,6 +107,37 @@ struct ConsulLockTests {
             #expect(results(everything).map(contents) == single.results(everything).map(contents))
         }
         #expect(store[Array("b/hidden".utf8)] != nil)
+    }
+
+    @Test("a guess changes no outcome, however outdated it is")
+    mutating func guesses() {
+        var random: Seeded = Seeded(seed: 2)
+        let agents: [RecentKeys] = [RecentKeys(), RecentKeys()]
+        var sessions = [createSession(), createSession()]
+        let verbs: [KVOperation.Verb] = [
+            .set, .set, .cas, .lock, .unlock, .checkSession, .delete, .get,
+        ]
+        var (saved, wasted) = (0, 0)
+        for _ in 0..<1_000 {
+            if random.chance(2) {
+                store.revoke(sessions.removeFirst().lease)
+                sessions.append(createSession())
+            }
+            if random.chance(10) { store.expire(at: 19_000) }
+            let operations: [KVOperation] = (0...random.below(2)).map { _ in
+                operation(
+                    verbs[random.below(verbs.count)], "\(random.below(2))", "\(random.below(3))",
+                    flags: UInt64(random.below(2)), session: sessions[random.below(2)].id)
+            }
+            var reading: Self = self
+            (reading.recent, recent) = (nil, agents[random.chance(80) ? 0 : 1])
+            #expect(run(operations) == reading.run(operations), "\(operations)")
+            if requestCount < reading.requestCount { saved += 1 }
+            if requestCount > reading.requestCount { wasted += 1 }
+            let everything: [KVOperation] = [operation(.getTree, "")]
+            #expect(run(everything) == reading.run(everything))
+        }
+        #expect(saved > 100 && wasted > 20)
     }
 
     @Test("a tree is returned as it was at the commit")

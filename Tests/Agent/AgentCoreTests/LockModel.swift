@@ -33,6 +33,7 @@ struct LockModel {
         var lease: Int64 = 0
         var nextRenewal: Int = 0
         var requests: [Request] = []
+        let recent: RecentKeys = RecentKeys()
         var session: (record: SessionRecord, lease: Int64, nextRenewal: Int)?
         /// While the client acts as the holder: when the last read that showed so was sent.
         var confirmed: Int?
@@ -51,7 +52,7 @@ struct LockModel {
     private let defect: Defect?
     private let agentTTL: Int64
     private var store: ModelStore = ModelStore()
-    private var nodes: [Node] = Array(repeating: Node(), count: 3)
+    private var nodes: [Node] = [Node(), Node(), Node()]
     private var now: Int = 0
     private var electionEnd: Int = 0
     private var sessionCount: Int = 0
@@ -136,6 +137,7 @@ struct LockModel {
         case .finish: break
         }
         guard case .finish(let outcome) = request.step else { return request }
+        nodes[node].recent.remember(request.transaction.knownKeys, at: Self.time(now))
         finish(request, outcome, node)
         return nil
     }
@@ -234,7 +236,9 @@ struct LockModel {
             case .fencedWrite: [operation(.checkSession), write]
             }
         var transaction: ConsulTransaction = ConsulTransaction(operations, exposed: Self.exposed)
-        let step: ConsulTransaction.Step = transaction.start()
+        let step: ConsulTransaction.Step = transaction.start {
+            nodes[node].recent.recall($0, at: Self.time(now))
+        }
         nodes[node].requests.append(
             Request(
                 purpose: purpose, session: session, sent: now, transaction: transaction, step: step)

@@ -11,6 +11,9 @@ import KVClient
 ///
 /// An outcome without writes needs no commit: the keys were read at one revision, and a session
 /// that is alive at a later read was alive then.
+///
+/// A guess of the keys can replace the first read. Its commit requires that every key is as
+/// guessed, and no other outcome rests on a guess.
 struct ConsulTransaction {
     /// What the caller must do next.
     enum Step {
@@ -33,7 +36,7 @@ struct ConsulTransaction {
         case reading
         case granting(seconds: Int64)
         case settling
-        case committing(KVEvaluation)
+        case committing(KVEvaluation, writes: [Etcd.RequestOp])
     }
 
     /// The keys that all `get-tree` operations can return, in equal shares.
@@ -52,7 +55,7 @@ struct ConsulTransaction {
     private var phase: Phase = .reading
     private var attempts: Int = 0
     private var stored: StoredKeys = StoredKeys()
-    /// The sessions' and agents' keys that have been requested in this attempt.
+    /// The single keys that have been requested in this attempt.
     private var requested: Set<[UInt8]> = []
     private var unsettled: ArraySlice<KVEntry> = []
     /// The leases for the next settlement, by TTL.
@@ -68,23 +71,36 @@ struct ConsulTransaction {
         families = [[], ConsulKeys.flags] + (readsLocks ? [ConsulKeys.locks] : [])
     }
 
+    /// The single keys as the transaction has left them, for later guesses.
+    var knownKeys: RecentKeys.Known {
+        RecentKeys.Known(uniqueKeysWithValues: requested.lazy.map { ($0, stored[$0]) })
+    }
+
+    /// - Parameter guess: those of the keys that probably exist; nil if any is unknown.
+    mutating func start(guessing guess: (Set<[UInt8]>) -> [Etcd.KeyValue]?) -> Step {
+        commitGuess(guess) ?? start()
+    }
+
     mutating func start() -> Step {
         guard attempts < Self.maxAttempts else { return .finish(.contended) }
         attempts += 1
-        (stored, requested, unsettled, phase) = (StoredKeys(), [], [], .reading)
+        (stored, requested, unsettled, phase) = (StoredKeys(), namedKeys, [], .reading)
+        let limit: Int64 = Int64(Self.maxTreeKeys / max(trees.count, 1))
+        let reads: [Etcd.RequestOp] = requested.map { .read(.key($0)) } + treeReads(limit: limit)
+        return reads.isEmpty ? evaluate() : send(reads)
+    }
+
+    private var namedKeys: Set<[UInt8]> {
         var keys: Set<[UInt8]> = []
         for operation in operations where !operation.verb.isTree {
             keys.formUnion(families.map { $0 + operation.key })
             if operation.verb == .lock { keys.insert(ConsulKeys.delays + operation.key) }
             if operation.verb.usesSession, let id = SessionID.canonical(operation.session) {
-                requested.insert(ConsulKeys.session(id))
-                if let likelyAgent { requested.insert(likelyAgent) }
+                keys.insert(ConsulKeys.session(id))
+                if let likelyAgent { keys.insert(likelyAgent) }
             }
         }
-        let limit: Int64 = Int64(Self.maxTreeKeys / max(trees.count, 1))
-        let reads: [Etcd.RequestOp] =
-            keys.union(requested).map { .read(.key($0)) } + treeReads(limit: limit)
-        return reads.isEmpty ? evaluate() : send(reads)
+        return keys
     }
 
     mutating func received(_ response: Etcd.TxnResponse) -> Step {
@@ -99,9 +115,10 @@ struct ConsulTransaction {
         case .settling:
             unsettled = unsettled.dropFirst(Self.maxSettledPerCommit)
             return unsettled.isEmpty ? start() : settle()
-        case .committing(let evaluation):
+        case .committing(let evaluation, let writes):
             let final: KVEvaluation =
-                trees.isEmpty ? evaluation : withTrees(of: response, evaluation)
+                trees.isEmpty ? evaluation : withTrees(of: response)
+            stored.apply(writes, at: response.header.revision)
             return succeed(final, at: response.header.revision)
         }
     }
@@ -130,7 +147,9 @@ struct ConsulTransaction {
 
     // MARK: - Ended sessions
 
-    private mutating func checkHolders() -> Step {
+    /// The keys that decide whether the sessions are alive and have not been requested, and the
+    /// entries whose holders have ended unless one of those keys exists.
+    private var liveness: (missing: Set<[UInt8]>, ended: [KVEntry]) {
         var held: [KVEntry] = []
         var needed: Set<[UInt8]> = []
         for (key, pair) in stored.pairs {
@@ -144,14 +163,20 @@ struct ConsulTransaction {
                 needed.formUnion(holder.livenessKeys)
             }
         }
-        let missing = needed.subtracting(requested).prefix(Etcd.TxnRequest.maxNestedOperations)
-        guard missing.isEmpty else {
-            requested.formUnion(missing)
-            return send(missing.map { .read(.key($0)) })
-        }
-        unsettled =
+        return (
+            needed.subtracting(requested),
             held.filter { $0.lock.holder.map(stored.isAlive) == false }
-            .sorted { $0.pair.key.lexicographicallyPrecedes($1.pair.key) }[...]
+        )
+    }
+
+    private mutating func checkHolders() -> Step {
+        let (missing, ended) = liveness
+        guard missing.isEmpty else {
+            let batch = missing.prefix(Etcd.TxnRequest.maxNestedOperations)
+            requested.formUnion(batch)
+            return send(batch.map { .read(.key($0)) })
+        }
+        unsettled = ended.sorted { $0.pair.key.lexicographicallyPrecedes($1.pair.key) }[...]
         return unsettled.isEmpty ? evaluate() : settle()
     }
 
@@ -177,17 +202,33 @@ struct ConsulTransaction {
         let commit: KVCommit = KVCommit(
             evaluation, on: stored, exposed: exposed, families: families)
         guard !commit.writes.isEmpty else { return succeed(evaluation, at: 0) }
-        phase = .committing(evaluation)
+        phase = .committing(evaluation, writes: commit.writes)
         // No condition can detect a deletion in a range, so the commit reads the trees again.
         return send(treeReads(limit: 0) + commit.writes, if: commit.guards)
     }
 
-    /// The evaluation with the trees as they were at the commit. Only its results can differ.
-    private func withTrees(of response: Etcd.TxnResponse, _ first: KVEvaluation) -> KVEvaluation {
-        var current: StoredKeys = StoredKeys(response.ranges.flatMap(\.kvs))
-        for key in first.entries.keys.flatMap({ key in families.map { $0 + key } }) + requested {
-            current[key] = stored[key]
+    /// Nil unless the guessed keys lead straight to a commit.
+    private mutating func commitGuess(_ guess: (Set<[UInt8]>) -> [Etcd.KeyValue]?) -> Step? {
+        guard !operations.contains(where: \.verb.isTree), operations.contains(where: \.verb.writes)
+        else { return nil }
+        var (missing, ended): (Set<[UInt8]>, [KVEntry]) = (namedKeys, [])
+        while !missing.isEmpty {
+            guard let pairs = guess(missing) else { return nil }
+            stored.add(pairs)
+            requested.formUnion(missing)
+            (missing, ended) = liveness
         }
+        guard ended.isEmpty, requested.count <= Etcd.TxnRequest.maxOperations / 2,
+            case .send(var request) = evaluate()
+        else { return nil }
+        request.compare = requested.map(stored.unchanged)
+        return .send(request)
+    }
+
+    /// The evaluation with the trees as they were at the commit. Only its results can differ.
+    private func withTrees(of response: Etcd.TxnResponse) -> KVEvaluation {
+        var current: StoredKeys = StoredKeys(response.ranges.flatMap(\.kvs))
+        for key in requested { current[key] = stored[key] }
         return KVEvaluation(operations, on: current, exposed: exposed)
     }
 

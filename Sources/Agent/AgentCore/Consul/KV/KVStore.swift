@@ -69,6 +69,7 @@ struct KVStore: Sendable {
 
     let client: KVClient
     let exposed: ExposedKeys
+    let recent: RecentKeys = RecentKeys()
 
     /// The exposed keys of a selection.
     func intervals(of selection: KVSelection) -> [ExposedKeys.Interval] {
@@ -259,13 +260,15 @@ struct KVStore: Sendable {
         -> ConsulTransaction.Outcome
     {
         var transaction: ConsulTransaction = initial
-        var step: ConsulTransaction.Step = transaction.start()
+        var step: ConsulTransaction.Step = transaction.start { recent.recall($0) }
         while true {
             switch step {
             case .send(let request): step = transaction.received(try await client.txn(request))
             case .grant(let seconds):
                 step = transaction.granted(try await client.leaseGrant(ttlSeconds: seconds).id)
-            case .finish(let outcome): return outcome
+            case .finish(let outcome):
+                recent.remember(transaction.knownKeys)
+                return outcome
             }
         }
     }
