@@ -29,6 +29,10 @@ struct ConsulRegistrationTests {
         try await services.change { (registrations, _) throws(ConsulError) in
             try registrations.register(web, checks: checks, replacesChecks: false)
         }
+        await services.reap(at: .now + .seconds(601))
+        for id in ["service:db", "service:web"] {
+            #expect(await monitor.report(CheckResult(.critical, ""), check: id) == .accepted)
+        }
         await services.reap(at: .now)
         #expect(await services.all.map(\.name) == ["db", "web"])
         #expect(await LocalServices(monitor, settings, log: log).all == services.all.suffix(1))

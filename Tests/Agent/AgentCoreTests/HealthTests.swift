@@ -96,6 +96,10 @@ import Testing
         var definition = ServiceDefinition(name: "web", id: "1", port: 80)
         definition.checks = [check { $0.deregisterAfter = .seconds(60) }, check { $0.id = "d" }]
         var health = ServiceHealth(definition, at: start)
+        #expect(health.deregistrationTime == nil, "the initial status starts no timer")
+        var silent = health
+        _ = silent.record(.expired, ofCheck: 0, at: start + .seconds(600))
+        #expect(silent.deregistrationTime == start + .seconds(660))
         _ = health.record(CheckResult(.passing, ""), ofCheck: 0, at: start)
         #expect(health.deregistrationTime == nil)
         _ = health.record(CheckResult(.critical, ""), ofCheck: 0, at: start + .seconds(100))

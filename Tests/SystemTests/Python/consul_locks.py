@@ -108,7 +108,7 @@ def restarts(martlet):
     """Sessions survive a restart of their agent, and a restored value has another index."""
     a, b = (martlet.start_agent(node, "--consul-api") for node in "ab")
     a.register(Name="web", Check={"TTL": "10m", "Status": "passing"})
-    plain, checked = create(a, Name="back\x1b[2Jup", TTL="1h"), create(a, Checks=["service:web"])
+    plain, checked = create(a, Name="back\x1b[2Jup", TTL="1h"), create(a, Checks=["service:web"], LockDelay="60s")
     remote = create_when_known(b, {"Node": "a"})
     assert b.put(f"kv/app/lock?acquire={plain}", "{}") == b.put(f"kv/app/checked?acquire={checked}") == b"true"
     martlet.stop("a")
@@ -116,6 +116,15 @@ def restarts(martlet):
     assert len(a.get("session/node/a").json) == 3 and b.put("session/renew/" + remote)
     assert wait_for(lambda: a.call("PUT", "agent/check/fail/service:web").status == 200)
     assert wait_for(lambda: "Session" not in b.get("kv/app/checked").json[0])
+    a.put("agent/check/pass/service:web")
+    blipped = create(a, Checks=["service:web"])
+    martlet.stop("store")
+    martlet.stop("a")
+    martlet.start("a", martlet.agent_command("a", "--consul-api"))
+    assert wait_for(lambda: a.call("PUT", "agent/check/fail/service:web").status == 200)
+    a.put("agent/check/pass/service:web")
+    martlet.start_store()
+    assert wait_for(lambda: a.get("session/info/" + blipped).body.strip() == b"[]")
     assert json.loads(martlet.kvctl("locks", "app/", "-w", "json").stdout) == [
         {"key": "app/checked", "state": "delayed", "node": "", "name": "", "ttl": "", "session": ""},
         {"key": "app/lock", "state": "held", "node": "a", "name": "back\x1b[2Jup", "ttl": "1h", "session": plain}]

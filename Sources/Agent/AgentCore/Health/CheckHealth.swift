@@ -12,6 +12,8 @@ package struct CheckHealth: Hashable, Sendable {
     var registered: ContinuousClock.Instant
     /// The latest result, even if it did not change the status.
     package private(set) var last: CheckResult?
+    /// When the first result came. The initial status starts no deregistration timer.
+    private(set) var firstResult: ContinuousClock.Instant?
     private var successes = 0
     private var failures = 0
 
@@ -35,6 +37,7 @@ package struct CheckHealth: Hashable, Sendable {
     ) -> Bool {
         let isFirst = last == nil
         last = result
+        firstResult = firstResult ?? now
         let next: ServiceInstance.Status?
         if result.status.isInService {
             successes += 1

@@ -75,7 +75,14 @@ package actor HealthMonitor {
 
     /// The status of each check by its ID; nil until the definitions have been read.
     var checkStatuses: [String: ServiceInstance.Status]? {
-        guard coverage > .partial else { return nil }
+        coverage > .partial ? knownStatuses : nil
+    }
+
+    private var currentlyHealthy: Set<String> {
+        Set(knownStatuses.filter { $0.value != .critical }.keys)
+    }
+
+    private var knownStatuses: [String: ServiceInstance.Status] {
         let checks = services.values.flatMap { zip($0.health.definition.checks, $0.health.checks) }
         return Dictionary(checks.map { ($0.id, $1.status) }, uniquingKeysWith: max)
     }
@@ -84,7 +91,7 @@ package actor HealthMonitor {
     /// published until the observer returns.
     func observeFailures(_ observer: @escaping @Sendable (Set<String>) async -> Void) {
         failureObserver = observer
-        healthyChecks = Set(checkStatuses?.filter { $0.value != .critical }.keys.map(\.self) ?? [])
+        healthyChecks = currentlyHealthy
     }
 
     /// Cancels all checks.
@@ -356,8 +363,8 @@ package actor HealthMonitor {
     }
 
     private func announceFailures() async {
-        if let failureObserver, let statuses = checkStatuses {
-            let healthy: Set<String> = Set(statuses.filter { $0.value != .critical }.keys)
+        if let failureObserver {
+            let healthy: Set<String> = currentlyHealthy
             let failed: Set<String> = healthyChecks.subtracting(healthy)
             healthyChecks = healthy
             if !failed.isEmpty { failureNotices.insert(Task { await failureObserver(failed) }) }

@@ -70,8 +70,8 @@ package struct ServiceHealth: Sendable {
     /// has its own timer.
     package var deregistrationTime: ContinuousClock.Instant? {
         zip(definition.checks, checks).compactMap { definition, check in
-            guard check.status == .critical else { return nil }
-            return definition.deregisterAfter.map { max(check.since, check.registered) + $0 }
+            guard check.status == .critical, let first = check.firstResult else { return nil }
+            return definition.deregisterAfter.map { max(check.since, check.registered, first) + $0 }
         }.min()
     }
 

@@ -132,7 +132,10 @@ struct CatalogChange: Sendable {
             guard case .text(let text) = member.node.value else {
                 throw .unsupported("\(member.name) in the Definition of an external check")
             }
-            let isDuration: Bool = durationFields.contains(FileObject.normalized(member.name))
+            let name: String = FileObject.normalized(member.name)
+            // Older Go clients send each duration twice, and cannot decode the copy as text.
+            if name.hasSuffix("duration") { continue }
+            let isDuration: Bool = durationFields.contains(name)
             fields[member.name] = isDuration ? try duration(text, of: member.name) : text
         }
         return fields
