@@ -6,6 +6,7 @@ import http.client
 import json
 import pathlib
 import subprocess
+import time
 import typing
 
 from processes import running, wait_for
@@ -113,6 +114,9 @@ def consul(program, directory, ports):
     with running(command, f"{directory}/consul.log"):
         api = Api(http_port)
         assert wait_for(lambda: b"serfHealth" in api.get("health/node/n1").body)
+        # Consul repeats its full sync at a random time within three seconds of finding a server. That
+        # rewrites services and moves their indexes, and no route says whether it has happened.
+        time.sleep(3.5)
         api.register(Name="ready")
         assert wait_for(lambda: api.get("health/service/ready").json)
         api.put("agent/service/deregister/ready")
