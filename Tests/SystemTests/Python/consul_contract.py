@@ -172,6 +172,7 @@ def external(api):
         (500, b"No path to datacenter", {**known, "Datacenter": "x"}),
         (500, b"failed inserting check: Missing service", {**known, "Check": {"Name": "z", "ServiceID": "no"}}),
         (500, b'check node "other" does not match', {**known, "Check": {"Name": "z", "Node": "other"}}),
+        (500, b'check node "EXT" does not match', {**known, "Check": {"Name": "z", "Node": "EXT"}}),
     ]:
         response = api.call("PUT", "catalog/register", body)
         assert response.status == status and response.body.startswith(text), (body, response)

@@ -97,7 +97,7 @@ struct CatalogChange: Sendable {
 
     private static func check(_ source: FileNode, on node: String) throws -> Check {
         var object = try FileObject(source, "a check")
-        if let other = try object.string("node"), other.lowercased() != node.lowercased() {
+        if let other = try object.string("node"), other != node {
             throw ConsulError(
                 .internalServerError, "check node \"\(other)\" does not match node \"\(node)\"")
         }

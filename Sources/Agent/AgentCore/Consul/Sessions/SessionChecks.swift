@@ -46,7 +46,8 @@ actor SessionChecks {
     nonisolated func create(_ body: SessionBody) async throws(ConsulError) {
         guard !body.record.localChecks.isEmpty else { return try await sessions.create(body) }
         guard sessions.isOwn(node: body.record.node) else {
-            throw .unsupported("sessions with checks that this agent does not run")
+            throw .unsupported(
+                "sessions with checks of another node; use its agent, if it has one")
         }
         try await watchAndCreate(body)
     }
