@@ -3,7 +3,6 @@ import PackageDescription
 
 /// The modules that we import from other packages.
 let externalModules: [String: [String]] = [
-    "async-http-client": ["AsyncHTTPClient"],
     "swift-argument-parser": ["ArgumentParser"],
     "swift-asn1": ["SwiftASN1"],
     "swift-certificates": ["X509"],
@@ -15,7 +14,6 @@ let externalModules: [String: [String]] = [
         "NIOConcurrencyHelpers", "NIOCore", "NIOEmbedded", "NIOHTTP1", "NIOPosix", "NIOTLS",
         "NIOWebSocket",
     ],
-    "swift-nio-extras": ["NIOExtras"],
     "swift-nio-http2": ["NIOHPACK"],
     "swift-nio-ssl": ["NIOSSL"],
     "swift-protobuf": ["SwiftProtobuf"],
@@ -48,14 +46,12 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.2"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.2"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
         // CPathValidation includes its private BoringSSL headers, which any minor version can change.
         .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
         // Its default traits import all of Foundation, which adds 40 MB of ICU data to a program.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/apple/swift-system", from: "1.8.1"),
-        .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/swiftlang/swift-subprocess", from: "1.0.2", traits: []),
     ],
@@ -127,6 +123,7 @@ let package = Package(
             ["Bounds", "ByteCoding", "DurableLog", "EtcdWire", "KVCore", "RaftCore"]),
 
         library("Sources/Network/SocketTransport", ["CEpoll", "HeapModule", "NIOCore"]),
+        library("Sources/Network/HTTP1Client", ["NIOCore", "NIOHTTP1", "NIOPosix"]),
         library(
             "Sources/Network/HTTP2",
             ["CZlib", "EtcdWire", "NIOCore", "NIOHPACK", "NIOHTTP1", "TextDecoding"]),
@@ -146,7 +143,8 @@ let package = Package(
             [
                 "ByteCoding", "CAsyncIO", "CCrypt", "CJemalloc", "CResolver", "CWebUI", "CZlib",
                 "Certificates", "Crypto", "CryptoExtras", "DataDirectory", "DurableLog",
-                "EtcdBackup", "EtcdJSON", "EtcdWire", "FileAccess", "HTTP2", "IPAddresses",
+                "EtcdBackup", "EtcdJSON", "EtcdWire", "FileAccess", "HTTP1Client", "HTTP2",
+                "IPAddresses",
                 "JSONCoding", "KVCore", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix",
                 "NIOWebSocket", "PrefixMap", "RaftCore", "Release", "Replica", "SecureTransport",
                 "ServiceProcess", "Settings", "SocketTransport", "TextDecoding", "Validation",
@@ -179,7 +177,8 @@ let package = Package(
                 "ArgumentParser", "ByteCoding", "CGuard", "ClientCommand", "ConfigDocuments",
                 "ConsulRecords",
                 "Crypto", "DataDirectory", "DurableLog", "EtcdBackup", "EtcdMessages", "EtcdWire",
-                "FileAccess", "JSONCoding", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
+                "FileAccess", "HTTP1Client", "JSONCoding", "KVClient", "KVCore", "KVDiscovery",
+                "KVRollouts",
                 "LineDiff", "NIOCore", "NIOPosix", "Release", "Replica", "Settings",
                 "SocketTransport", "Validation",
             ]),
@@ -195,16 +194,16 @@ let package = Package(
             "Sources/Agent/AgentCore",
             [
                 "ConfigDocuments", "ConsulRecords", "Crypto", "EtcdMessages", "EtcdWire",
-                "FileAccess", "GoTemplate", "HTTP2",
-                "IPAddresses", "JSONCoding", "KVClient", "KVDiscovery", "KVRollouts", "Logging",
-                "NIOCore", "NIOExtras", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
+                "FileAccess", "GoTemplate", "HTTP1Client", "HTTP2", "IPAddresses", "JSONCoding",
+                "KVClient", "KVDiscovery", "KVRollouts", "Logging",
+                "NIOCore", "NIOHTTP1", "NIOPosix", "SecureTransport", "Settings",
                 "SocketTransport", "Subprocess", "SystemPackage", "TemplateFunctions",
                 "TextDecoding", "YAMLParsing",
             ]),
         program(
             "Sources/kvagent",
             [
-                "AgentCore", "ArgumentParser", "AsyncHTTPClient", "ClientCommand", "FileAccess",
+                "AgentCore", "ArgumentParser", "ClientCommand", "FileAccess", "HTTP1Client",
                 "IPAddresses", "KVClient", "KVDiscovery", "KVRollouts", "LineDiff", "Logging",
                 "NIOCore", "NIOPosix", "Release", "ServiceProcess", "Settings",
             ]),

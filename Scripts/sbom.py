@@ -34,10 +34,6 @@ VENDORED: list[Vendored] = [
         "swift-nio", "nodejs/llhttp", "Sources/CNIOLLHTTP/include/c_nio_llhttp.h",
         r"VERSION_MAJOR (\d+)\s.*VERSION_MINOR (\d+)\s.*VERSION_PATCH (\d+)", "llhttp:llhttp",
     ),
-    Vendored(
-        "swift-nio-extras", "madler/zlib", "Sources/CNIOExtrasZlib/include/nioextras-zlib.h",
-        r'ZLIB_VERSION "([\d.]+)', "zlib:zlib",
-    ),
 ]
 
 

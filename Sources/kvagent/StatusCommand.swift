@@ -1,8 +1,9 @@
+import AgentCore
 import ArgumentParser
-import AsyncHTTPClient
 import ClientCommand
-import Glibc
+import HTTP1Client
 import NIOCore
+import NIOPosix
 
 /// `kvagent status`, which queries the local agent over HTTP.
 struct StatusCommand: AsyncParsableCommand {
@@ -11,6 +12,7 @@ struct StatusCommand: AsyncParsableCommand {
         abstract: "Show the local agent's services, health checks and rendered files.")
 
     private static let maxBytes = 64 << 20
+    private static let timeout: Duration = .seconds(5)
 
     @Option(help: ArgumentHelp("HTTP address of the agent.", valueName: "host:port"))
     var http = AgentAddress.defaultHTTP
@@ -20,20 +22,26 @@ struct StatusCommand: AsyncParsableCommand {
 
     func run() async throws {
         guard let address = try AgentAddress.parse(http) else { return }
-        let host = address.host.contains(":") ? "[\(address.host)]" : address.host
-        let request = HTTPClientRequest(
-            url: "http://\(host):\(address.port)/status\(json ? "" : "?text")")
-        let bytes: [UInt8]
+        let response: HTTP1Response
         do {
-            let response = try await HTTPClient.shared.execute(request, timeout: .seconds(5))
-            bytes = Array(try await response.body.collect(upTo: Self.maxBytes).readableBytesView)
+            response = try await HTTP1Request.get(
+                json ? "/status" : "/status?text", host: address.host, port: address.port,
+                maxResponseBytes: Self.maxBytes, timeout: TimeAmount(Self.timeout),
+                on: MultiThreadedEventLoopGroup.singleton)
         } catch {
-            let cause: String =
-                (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
+            let cause: String = ProbeFailure.text(error, Self.timeout)
             throw CommandFailure(
                 "cannot reach an agent at \(http): \(cause); start it, or pass --http HOST:PORT")
         }
-        let text = String(decoding: bytes, as: UTF8.self)
+        guard response.head.status == .ok else {
+            throw CommandFailure(
+                "\(http) responded with status \(response.head.status.code) instead of an agent's "
+                    + "status; check the address in --http")
+        }
+        guard response.isComplete else {
+            throw CommandFailure("the response of the agent at \(http) is incomplete; try again")
+        }
+        let text = String(decoding: response.body, as: UTF8.self)
         // Agents of earlier releases escape only part of their output.
         let lines: [String] = json ? [text] : TerminalLines.split(text).map(TerminalLines.escaped)
         print(lines.joined(separator: "\n"), terminator: "")

@@ -1,4 +1,5 @@
 import Glibc
+import HTTP1Client
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -11,9 +12,9 @@ import SocketTransport
 ///
 /// `@unchecked Sendable`: mutable state is accessed only on that thread.
 final class TraceExporter: @unchecked Sendable {
-    /// The reason why an export failed.
-    struct Failure: Error {
-        var reason: String
+    /// A response other than a success. Any other failure is retried.
+    private struct Rejection: Error, CustomStringConvertible {
+        var description: String
         /// The minimum delay before a retry; nil if the failure is not retryable.
         var retryAfter: TimeAmount?
     }
@@ -23,6 +24,9 @@ final class TraceExporter: @unchecked Sendable {
     private static let maxAttempts = 5
     private static let initialBackoff = TimeAmount.seconds(1)
     private static let maxBackoff = TimeAmount.seconds(30)
+    private static let maxResponseBytes: Int = 64 << 10
+    /// The HTTP statuses that the OTLP specification defines as retryable.
+    private static let retryableStatuses: Set<UInt> = [429, 502, 503, 504]
 
     private let settings: TraceSettings
     private let loop: SocketLoop
@@ -57,9 +61,9 @@ final class TraceExporter: @unchecked Sendable {
                 logStateChange(nil)
                 promise.succeed(rejected)
             case .failure(let error):
-                let failure = error as? Failure
-                logStateChange(failure?.reason ?? "\(error)")
-                guard tries < Self.maxAttempts, let wanted = failure?.retryAfter else {
+                logStateChange("\(error)")
+                let retryAfter: TimeAmount? = (error as? Rejection).map(\.retryAfter) ?? .zero
+                guard tries < Self.maxAttempts, let wanted = retryAfter else {
                     return promise.fail(error)
                 }
                 // Jitter keeps the members from all retrying at once when the collector recovers.
@@ -72,15 +76,58 @@ final class TraceExporter: @unchecked Sendable {
         }
     }
 
+    /// Each export uses a new connection, because exports are seconds apart.
     private func post(_ body: [UInt8]) -> EventLoopFuture<UInt64> {
-        do throws(TLSFileError) {
+        do {
             if let options = settings.tls, tls == nil {
                 tls = try TLSSource(options, isServer: false)
             }
-            return CollectorRequest.post(body, settings, tls?.current, on: loop)
         } catch {
-            return loop.makeFailedFuture(Failure(reason: "\(error)", retryAfter: .zero))
+            return loop.makeFailedFuture(error)
         }
+        let response = loop.makePromise(of: HTTP1Response.self)
+        SocketConnector.connect(
+            host: settings.host, port: settings.port, timeout: settings.timeout,
+            ackTimeout: settings.timeout, loop: loop
+        ) { [self] channel in
+            if let tls {
+                channel.secure()
+                try addTLSClient(
+                    tls.current, host: settings.host, to: channel, limit: settings.timeout
+                ) { result in
+                    if case .failure(let failure) = result { response.fail(failure) }
+                }
+            }
+            try request(body).send(on: channel, deadline: .now() + settings.timeout)
+                .cascade(to: response)
+            response.futureResult.whenComplete { _ in channel.close(promise: nil) }
+        }.cascadeFailure(to: response)
+        return response.futureResult.flatMapThrowing { [self] in try rejectedSpans(in: $0) }
+    }
+
+    private func request(_ body: [UInt8]) -> HTTP1Request {
+        var headers: HTTPHeaders = [
+            "host": HTTP1Request.authority(host: settings.host, port: settings.port),
+            "content-type": settings.encoding == .json
+                ? "application/json" : "application/x-protobuf",
+            "user-agent": "martlet/\(Release.version)",
+        ]
+        for header in settings.headers { headers.add(name: header.name, value: header.text) }
+        return HTTP1Request(
+            HTTPRequestHead(version: .http1_1, method: .POST, uri: settings.path, headers: headers),
+            body: body, maxResponseBytes: Self.maxResponseBytes)
+    }
+
+    private func rejectedSpans(in response: HTTP1Response) throws(Rejection) -> UInt64 {
+        let status: HTTPResponseStatus = response.head.status
+        if (200..<300).contains(status.code) {
+            return CollectorResponse.rejectedSpans(response.body, settings.encoding)
+        }
+        let seconds = response.head.headers.first(name: "retry-after").flatMap(Int64.init) ?? 0
+        throw Rejection(
+            description: "the collector responded with \(status)",
+            retryAfter: Self.retryableStatuses.contains(status.code)
+                ? .seconds(min(max(seconds, 0), 3_600)) : nil)
     }
 
     /// Logs one line when exports start to fail, and one when they recover.
@@ -94,120 +141,5 @@ final class TraceExporter: @unchecked Sendable {
         } else if reason == nil, isFailing {
             logger.notice("the trace collector accepts spans again", metadata: metadata)
         }
-    }
-}
-
-/// One export request. Each uses a new connection, because exports are seconds apart.
-///
-/// `@unchecked Sendable`: used on the exporter's event loop only.
-private final class CollectorRequest: ChannelInboundHandler, @unchecked Sendable {
-    typealias InboundIn = HTTPClientResponsePart
-    typealias OutboundOut = HTTPClientRequestPart
-
-    /// The response body is truncated at about this size.
-    private static let maxResponseBytes = 64 << 10
-    /// The HTTP statuses that the OTLP specification defines as retryable.
-    private static let retryableStatuses: Set<UInt> = [429, 502, 503, 504]
-
-    private let body: [UInt8]
-    private let settings: TraceSettings
-    private let promise: EventLoopPromise<UInt64>
-    private var head: HTTPResponseHead?
-    private var responseBody: [UInt8] = []
-    private var limit: Scheduled<Void>?
-
-    static func post(
-        _ body: [UInt8], _ settings: TraceSettings, _ tls: TLSMaterial?, on loop: SocketLoop
-    ) -> EventLoopFuture<UInt64> {
-        let call = CollectorRequest(body, settings, loop.makePromise())
-        SocketConnector.connect(
-            host: settings.host, port: settings.port, timeout: settings.timeout,
-            ackTimeout: settings.timeout, loop: loop
-        ) { channel in
-            if let tls {
-                channel.secure()
-                try addTLSClient(
-                    tls, host: settings.host, to: channel, limit: settings.timeout
-                ) { result in
-                    if case .failure(let failure) = result { call.fail("\(failure)") }
-                }
-            }
-            try channel.pipeline.syncOperations.addHandlers([
-                HTTPRequestEncoder(), ByteToMessageHandler(HTTPResponseDecoder()), call,
-            ])
-        }.whenFailure { call.fail("\($0)") }
-        return call.promise.futureResult
-    }
-
-    private init(
-        _ body: [UInt8], _ settings: TraceSettings, _ promise: EventLoopPromise<UInt64>
-    ) {
-        self.body = body
-        self.settings = settings
-        self.promise = promise
-    }
-
-    func channelActive(context: ChannelHandlerContext) {
-        let host = settings.host.contains(":") ? "[\(settings.host)]" : settings.host
-        var headers = HTTPHeaders([
-            ("host", "\(host):\(settings.port)"), ("content-length", "\(body.count)"),
-            (
-                "content-type",
-                settings.encoding == .json ? "application/json" : "application/x-protobuf"
-            ), ("user-agent", "martlet/\(Release.version)"), ("connection", "close"),
-        ])
-        for header in settings.headers { headers.add(name: header.name, value: header.text) }
-        let head = HTTPRequestHead(
-            version: .http1_1, method: .POST, uri: settings.path, headers: headers)
-        context.write(wrapOutboundOut(.head(head)), promise: nil)
-        context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(bytes: body)))), promise: nil)
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
-        let channel = context.channel
-        limit = context.eventLoop.scheduleTask(in: settings.timeout) { [self] in
-            fail("no response within \(settings.timeout.nanoseconds / 1_000_000) ms")
-            channel.close(promise: nil)
-        }
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        switch unwrapInboundIn(data) {
-        case .head(let head): self.head = head
-        case .body(let piece):
-            if responseBody.count < Self.maxResponseBytes {
-                responseBody.append(contentsOf: piece.readableBytesView)
-            }
-        case .end:
-            if let head { handleResponse(head) }
-            context.close(promise: nil)
-        }
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        fail("\(error)")
-        context.close(promise: nil)
-    }
-
-    func channelInactive(context: ChannelHandlerContext) {
-        fail("the connection closed without a response")
-        context.fireChannelInactive()
-    }
-
-    private func handleResponse(_ head: HTTPResponseHead) {
-        limit?.cancel()
-        if (200..<300).contains(head.status.code) {
-            promise.succeed(CollectorResponse.rejectedSpans(responseBody, settings.encoding))
-        } else if Self.retryableStatuses.contains(head.status.code) {
-            let seconds = head.headers.first(name: "retry-after").flatMap(Int64.init) ?? 0
-            fail(
-                "the collector responded with \(head.status)",
-                retryAfter: .seconds(min(max(seconds, 0), 3_600)))
-        } else {
-            fail("the collector responded with \(head.status)", retryAfter: nil)
-        }
-    }
-
-    private func fail(_ reason: String, retryAfter: TimeAmount? = .zero) {
-        limit?.cancel()
-        promise.fail(TraceExporter.Failure(reason: reason, retryAfter: retryAfter))
     }
 }

@@ -125,9 +125,9 @@ import Testing
     @Test("a check sends Consul's headers unless it sets its own")
     func defaultHeaders() throws {
         var check = CheckDefinition.Request(url: "http://127.0.0.1/")
-        #expect(try ProbeRequest(check).head.headers["accept"] == ["text/plain, text/*, */*"])
+        #expect(try ProbeRequest(check).http.head.headers["accept"] == ["text/plain, text/*, */*"])
         check.header = [.init(name: "accept", value: "application/json")]
-        let headers = try ProbeRequest(check).head.headers
+        let headers = try ProbeRequest(check).http.head.headers
         #expect(headers["accept"] == ["application/json"])
         #expect(headers["user-agent"] == ["Consul Health Check"])
     }
@@ -138,12 +138,14 @@ import Testing
         (check.method, check.body) = ("POST", "é")
         var request = try ProbeRequest(check)
         try request.redirect(to: "b", status: 307)
-        #expect(request.head.uri == "/b" && request.head.headers["host"] == ["[::1]:81"])
-        #expect(request.head.headers.contains(name: "authorization"))
+        #expect(request.http.head.uri == "/b" && request.http.head.headers["host"] == ["[::1]:81"])
+        #expect(request.http.head.headers.contains(name: "authorization"))
         try request.redirect(to: "https://[::1]", status: 307)
-        #expect(request.head.uri == "/" && request.head.headers["host"] == ["[::1]"])
-        #expect(!request.head.headers.contains(name: "authorization"))
-        #expect(request.head.method == .POST && request.head.headers["content-length"] == ["2"])
+        #expect(request.http.head.uri == "/" && request.http.head.headers["host"] == ["[::1]"])
+        #expect(!request.http.head.headers.contains(name: "authorization"))
+        #expect(
+            request.http.head.method == .POST
+                && request.http.head.headers["content-length"] == ["2"])
     }
 
     @Test(

@@ -129,7 +129,7 @@ struct CheckTarget: FuzzTarget {
 
     private static func check(_ request: ProbeRequest) throws(PropertyViolation) {
         try check(host: request.url.host, port: request.url.port)
-        let head = request.head
+        let head = request.http.head
         try check(
             words: [head.method.rawValue, head.uri] + head.headers.map(\.name),
             values: head.headers.map(\.value))

@@ -1,5 +1,4 @@
 import NIOCore
-import NIOExtras
 import NIOPosix
 import SocketTransport
 
@@ -40,9 +39,8 @@ package struct DNSServer: Sendable {
             .bind(to: taken) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(
-                        ByteToMessageHandler(LengthFieldBasedFrameDecoder(lengthFieldLength: .two)))
-                    try pipeline.addHandler(LengthFieldPrepender(lengthFieldLength: .two))
+                    try pipeline.addHandler(ByteToMessageHandler(DNSFraming()))
+                    try pipeline.addHandler(MessageToByteHandler(DNSFraming()))
                     try pipeline.addHandler(IdleStateHandler(readTimeout: idleTimeout))
                     try pipeline.addHandler(
                         IdleTimeoutHandler(isAdmitted: clients.isAdmitted(channel)))

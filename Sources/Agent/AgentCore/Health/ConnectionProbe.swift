@@ -1,4 +1,5 @@
 import Glibc
+import HTTP1Client
 import KVDiscovery
 import NIOCore
 import NIOPosix
@@ -78,21 +79,19 @@ enum ConnectionProbe {
 }
 
 /// Describes why a probe got no response.
-enum ProbeFailure {
-    /// The check's timeout has passed.
-    struct TimedOut: Error {}
-
+package enum ProbeFailure {
     static func noResponse(_ timeout: Duration) -> String {
         "no response within \(GoDuration.text(rounding: timeout))"
     }
 
-    static func text(_ error: any Error, _ timeout: Duration) -> String {
+    package static func text(_ error: any Error, _ timeout: Duration) -> String {
         switch error {
         case let failure as NIOConnectionError:
             failure.connectionErrors.first.map { text($0.error, timeout) }
                 ?? "cannot resolve the host name \"\(failure.host)\""
         case let error as IOError: String(cString: strerror(error.errnoCode))
-        case ChannelError.connectTimeout, is TimedOut: noResponse(timeout)
+        case HTTP1Failure.noConnection(let cause): text(cause, timeout)
+        case ChannelError.connectTimeout, HTTP1Failure.timedOut: noResponse(timeout)
         default: "\(error)"
         }
     }

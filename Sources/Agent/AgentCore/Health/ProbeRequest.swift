@@ -1,3 +1,5 @@
+import HTTP1Client
+import NIOCore
 import NIOHTTP1
 import TextDecoding
 
@@ -19,6 +21,9 @@ struct ProbeRequest {
     ]
     /// Shorter query values are options such as `full=true`.
     private static let shortestQuerySecretBytes: Int = 8
+    private static let maxResponseBytes: Int = 2_048
+    /// How long a failing status waits for the body that explains it.
+    private static let bodyWait: TimeAmount = .milliseconds(500)
 
     private(set) var url: CheckURL
     private(set) var body: String
@@ -79,19 +84,16 @@ struct ProbeRequest {
             }
     }
 
-    var head: HTTPRequestHead {
+    var http: HTTP1Request {
         var headers = headers
         if !headers.contains(name: "host") { headers.add(name: "host", value: url.authority) }
         headers.add(
             contentsOf: Self.defaultHeaders.filter { !self.headers.contains(name: $0.name) })
-        // A reused connection would not show whether the service accepts new ones.
-        headers.replaceOrAdd(name: "connection", value: "close")
-        headers.remove(name: "transfer-encoding")
-        headers.remove(name: "content-length")
-        if !body.isEmpty || ![.GET, .HEAD, .DELETE, .CONNECT, .TRACE].contains(method) {
-            headers.add(name: "content-length", value: "\(body.utf8.count)")
-        }
-        return HTTPRequestHead(version: .http1_1, method: method, uri: url.target, headers: headers)
+        var request = HTTP1Request(
+            HTTPRequestHead(version: .http1_1, method: method, uri: url.target, headers: headers),
+            body: Array(body.utf8), maxResponseBytes: Self.maxResponseBytes)
+        request.bodyWait = { $0.code < 300 ? .zero : Self.bodyWait }
+        return request
     }
 
     /// Changes the request to follow a redirect (RFC 9110, section 15.4).
