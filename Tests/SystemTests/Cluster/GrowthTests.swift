@@ -21,15 +21,6 @@ final class GrowthTests {
         try? FileManager.default.removeItem(at: folder)
     }
 
-    /// Finds `count` consecutive free ports, and returns the first.
-    private func freeRange(_ count: Int) throws -> Int {
-        for _ in 0..<100 {
-            let first = Int.random(in: 20_000...30_000)
-            if (first..<first + count).allSatisfy(Ports.isFree) { return first }
-        }
-        throw CancellationError()
-    }
-
     /// Runs the script with this base port.
     @discardableResult
     private func cluster(_ arguments: [String], port: Int) throws -> String {
@@ -54,7 +45,7 @@ final class GrowthTests {
         "a cluster grows from one member to five, replaces members and shrinks to three without losing a write"
     )
     func growth() async throws {
-        let port = try freeRange(50)
+        let port = try Ports.consecutive(50).lowerBound
         let ports = (0..<5).map { port + 10 * $0 }
         try cluster(["up", "--size", "1"], port: port)
         let load = AcknowledgedLoad()
@@ -88,7 +79,7 @@ final class GrowthTests {
         "cluster.sh --tls starts and grows a TLS cluster, and prints the client settings",
         .needs(.curl, .etcdctl))
     func secured() throws {
-        let port = try freeRange(20)
+        let port = try Ports.consecutive(30).lowerBound
         try cluster(["up", "--tls", "--size", "2"], port: port)
         try cluster(["add"], port: port)
         try cluster(["replace", "2"], port: port)

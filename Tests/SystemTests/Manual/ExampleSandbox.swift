@@ -16,14 +16,7 @@ struct ExampleSandbox {
     private let basePort: Int
 
     init() throws {
-        let offsets =
-            Self.hosts.flatMap { [10 * ($0 - 1), 10 * ($0 - 1) + 1] }
-            + Self.servicePorts.indices.map { $0 + 2 }
-        // Below the ephemeral range, so that no connection takes a stopped member's port.
-        let free = (21_000..<21_950).shuffled().first { base in
-            offsets.allSatisfy { Ports.isFree(base + $0) }
-        }
-        basePort = try #require(free)
+        basePort = try Ports.consecutive(10 * Self.hosts.count).lowerBound
         try FileManager.default.createDirectory(
             at: directory.appendingPathComponent("examples"), withIntermediateDirectories: true)
     }
