@@ -8,27 +8,6 @@ import Testing
 /// The behaviour that etcd clients rely on during elections and restarts.
 @Suite("Clients through elections and planned stops", .serialized)
 struct ClientBehaviourTests {
-    private static func startedCluster(
-        size: Int = 3, extraArguments: [String] = []
-    ) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: size, extraArguments: extraArguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
-
-    static func position(ofLeaderOf cluster: ProcessCluster) async throws -> Int {
-        for (position, port) in cluster.clientPorts.enumerated() {
-            let client = try await RawClient.connect(port: port)
-            let status = try await client.status()
-            await client.connection.close()
-            if status.leader == status.header.memberID { return position }
-        }
-        throw NoLeader()
-    }
-
-    private struct NoLeader: Error {}
-
     /// Opens a watch with the `hasleader` metadata, which fails if there is no leader.
     private static func watch(_ client: RawClient, _ key: String) async throws -> GRPCClientStream {
         let stream = client.connection.openStream(
@@ -43,9 +22,10 @@ struct ClientBehaviourTests {
     @Test("existing and new require-leader watches survive an election")
     func election() async throws {
         // With this timeout, an election that waits for it would be noticeably slow.
-        let cluster = try await Self.startedCluster(extraArguments: ["--election-timeout", "3000"])
-        let leader = try await Self.position(ofLeaderOf: cluster)
-        let client = try await RawClient.connect(port: cluster.clientPorts[(leader + 1) % 3])
+        let cluster = try await ProcessCluster.started(
+            size: 3, extraArguments: ["--election-timeout", "3000"])
+        let leader = try await cluster.leader()
+        let client = try await cluster.connect((leader + 1) % 3)
         let old = try await Self.watch(client, "k")
         _ = try #require(try await old.receive())
         cluster.kill9(leader)
@@ -64,9 +44,9 @@ struct ClientBehaviourTests {
         "without a quorum, new require-leader watches fail after one election timeout and existing ones after three"
     )
     func lostMajority() async throws {
-        let cluster = try await Self.startedCluster()
-        let leader = try await Self.position(ofLeaderOf: cluster)
-        let client = try await RawClient.connect(port: cluster.clientPorts[(leader + 1) % 3])
+        let cluster = try await ProcessCluster.started(size: 3)
+        let leader = try await cluster.leader()
+        let client = try await cluster.connect((leader + 1) % 3)
         let old = try await Self.watch(client, "k")
         _ = try #require(try await old.receive())
         let lost = ContinuousClock.now
@@ -92,9 +72,9 @@ struct ClientBehaviourTests {
 
     @Test("a graceful shutdown of the leader fails no write at another member")
     func plannedStop() async throws {
-        let cluster = try await Self.startedCluster()
-        let leader = try await Self.position(ofLeaderOf: cluster)
-        let client = try await RawClient.connect(port: cluster.clientPorts[(leader + 1) % 3])
+        let cluster = try await ProcessCluster.started(size: 3)
+        let leader = try await cluster.leader()
+        let client = try await cluster.connect((leader + 1) % 3)
         let stopped = Task.detached { cluster.terminate(leader) }
         try await withThrowingTaskGroup(of: Int64.self) { group in
             // Use enough concurrency that some writes are in flight during the transfer.
@@ -117,9 +97,7 @@ struct ClientBehaviourTests {
         "END_STREAM can arrive in a separate frame after the message", .needs(.curl),
         arguments: [RPCMethod.authStatus, .checkValues, .range, .status, .leader])
     func separateEnd(method: RPCMethod) async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         // For a body of unknown length, curl sends END_STREAM in a separate frame.
         let url = "http://127.0.0.1:\(cluster.clientPorts[0])\(method.path)"
         let response = try run(
@@ -135,8 +113,8 @@ struct ClientBehaviourTests {
 
     @Test("a read-only serializable transaction needs no leader")
     func serializableTransaction() async throws {
-        let cluster = try await Self.startedCluster()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(size: 3)
+        let client = try await cluster.connect()
         _ = try await client.put("k", "v")
         cluster.kill9(1)
         cluster.kill9(2)

@@ -10,13 +10,6 @@ import Testing
 /// them.
 @Suite("Locks and elections", .serialized)
 struct CoordinationTests {
-    private func started(size: Int = 1) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: size)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
-
     /// Expects the request to fail with exactly this message.
     private func expectFailure(_ text: String, _ call: () async throws -> Void) async throws {
         do {
@@ -31,7 +24,7 @@ struct CoordinationTests {
 
     @Test("waiters acquire a lock in FIFO order, across members")
     func order() async throws {
-        let cluster = try await started(size: 3)
+        let cluster = try await ProcessCluster.started(size: 3)
         let clients = try await cluster.clients()
         let first = try await clients[0].lock("job", lease: try await clients[0].grant())
         let order = Order()
@@ -64,7 +57,7 @@ struct CoordinationTests {
 
     @Test("a lock is released when its holder's lease expires")
     func leaseEnds() async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.clients()[0]
         let lease = try await client.grant(seconds: 2)
         _ = try await client.lock("job", lease: lease)
@@ -76,7 +69,7 @@ struct CoordinationTests {
 
     @Test("a waiter that disconnects or times out leaves the queue")
     func givenUp() async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
         let clients = [
             try await cluster.clients()[0], try await cluster.clients()[0],
             try await cluster.clients()[0],
@@ -103,7 +96,7 @@ struct CoordinationTests {
 
     @Test("a waiter that retries at another member with the same lease keeps its position")
     func comesBack() async throws {
-        let cluster = try await started(size: 3)
+        let cluster = try await ProcessCluster.started(size: 3)
         let clients = try await cluster.clients()
         let held = try await clients[0].lock("job", lease: try await clients[0].grant())
         let lease = try await clients[0].grant()
@@ -129,7 +122,7 @@ struct CoordinationTests {
 
     @Test("a lock without a lease gets one of 60 seconds, and an unknown lease is an error")
     func leases() async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.clients()[0]
         let lock = try await client.lock("job", lease: 0)
         let lease = try #require(
@@ -155,7 +148,7 @@ struct CoordinationTests {
 
     @Test("a leader is elected, proclaims a value and resigns, and the next candidate takes over")
     func election() async throws {
-        let cluster = try await started(size: 3)
+        let cluster = try await ProcessCluster.started(size: 3)
         let clients = try await cluster.clients()
         try await expectFailure("election: no leader") { _ = try await clients[0].leader("e") }
         let observer = clients[2].connection.openStream(GRPCRequest(path: RPCMethod.observe.path))
@@ -196,7 +189,7 @@ struct CoordinationTests {
 
     @Test("the leader is found in a queue too long to read on the event loop")
     func longQueue() async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.clients()[0]
         _ = try await client.put("e/z", "first")
         try await concurrently(0..<1_500, width: 64) {
@@ -207,7 +200,7 @@ struct CoordinationTests {
 
     @Test("locks and elections work through the JSON gateway", .needs(.curl))
     func json() async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
         let address = "http://127.0.0.1:\(cluster.clientPorts[0])/v3"
         func post(_ path: String, _ body: String) throws -> String {
             try run("/usr/bin/curl", ["-sN", "-m", "5", "-d", body, "\(address)/\(path)"]).output
@@ -223,7 +216,7 @@ struct CoordinationTests {
 
     @Test("etcdctl lock waits in the same queue", .needs(.etcdctl))
     func etcdctl() async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.clients()[0]
         let held = try await client.lock("job", lease: try await client.grant())
         let other = try BackgroundCommand(

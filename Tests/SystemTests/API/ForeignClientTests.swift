@@ -5,13 +5,6 @@ import Testing
 /// Runs unmodified third-party clients against a three-member cluster.
 @Suite("Foreign clients", .serialized)
 struct ForeignClientTests {
-    private func startedCluster() async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
-
     /// Runs a script against a member. The etcd3 package needs the pure-Python protobuf.
     private func expectOK(_ script: String, _ cluster: ProcessCluster, _ member: Int) throws {
         let result = try run(
@@ -25,7 +18,7 @@ struct ForeignClientTests {
         "the Python package etcd3 works through each member", .needs(.pythonClients),
         arguments: 0..<3)
     func pythonEtcd3(member: Int) async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("etcd3_walkthrough.py", cluster, member)
     }
 
@@ -33,19 +26,19 @@ struct ForeignClientTests {
         "the Python package etcd3gw works through each member", .needs(.pythonClients),
         arguments: 0..<3)
     func pythonEtcd3GW(member: Int) async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("etcd3gw_walkthrough.py", cluster, member)
     }
 
     @Test("Patroni's etcd3 store works with two Patroni nodes", .needs(.pythonClients))
     func patroni() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("patroni_store.py", cluster, 2)
     }
 
     @Test("requests in the form that APISIX sends are served", .needs(.pythonClients))
     func apisix() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("apisix_habits.py", cluster, 0)
     }
 
@@ -53,19 +46,19 @@ struct ForeignClientTests {
         "the Python package websocket-client works with the gateway's streams",
         .needs(.pythonClients))
     func webSocket() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("websocket_streams.py", cluster, 1)
     }
 
     @Test("a large watch message is one chunk, line or WebSocket message", .needs(.pythonClients))
     func largeWatchMessage() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("large_watch_message.py", cluster, 1)
     }
 
     @Test("grpcio receives every status code and message", .needs(.pythonClients), arguments: 0..<3)
     func grpcio(member: Int) async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("grpcio_errors.py", cluster, member)
     }
 
@@ -73,14 +66,14 @@ struct ForeignClientTests {
         "grpcio works as generated clients and service meshes use it", .needs(.pythonClients),
         arguments: 0..<3)
     func grpcioHabits(member: Int) async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         try expectOK("grpcio_habits.py", cluster, member)
     }
 
     @Test(
         "etcdctl's key, transaction, lease, status and snapshot commands work", .needs(.etcdctl))
     func etcdctl() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         let endpoints = cluster.clientPorts.map { "127.0.0.1:\($0)" }
         @discardableResult
         func ctl(
@@ -143,7 +136,7 @@ struct ForeignClientTests {
 
     @Test("an etcdctl watch sees a change made through another member", .needs(.etcdctl))
     func etcdctlWatch() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         let watch = Process()
         watch.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         watch.arguments = [
@@ -156,7 +149,7 @@ struct ForeignClientTests {
         watch.standardError = FileHandle.nullDevice
         try watch.run()
         // The watch starts at an unknown time, so keep writing until it prints an event.
-        let client = try await RawClient.connect(port: cluster.clientPorts[1])
+        let client = try await cluster.connect(1)
         let reader = Task.detached { () -> String in
             var text = ""
             while text.split(separator: "\n").count < 3 {
@@ -182,7 +175,7 @@ struct ForeignClientTests {
 
     @Test("every put that h2load sends is applied", .needs(.h2load))
     func h2load() async throws {
-        let cluster = try await startedCluster()
+        let cluster = try await ProcessCluster.started(size: 3)
         var message: [UInt8] = [0x0a, 4] + Array("load".utf8) + [0x12, 3] + Array("abc".utf8)
         message = [0] + [0, 0, 0, UInt8(message.count)] + message
         let file = cluster.directory.appendingPathComponent("put.bin")
@@ -196,7 +189,7 @@ struct ForeignClientTests {
             ])
         #expect(result.output.contains("4000 succeeded, 0 failed, 0 errored, 0 timeout"))
         // h2load ignores grpc-status, so check the key's version.
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         #expect(try await client.version(of: "load") == 4_000)
     }
 }

@@ -29,10 +29,8 @@ struct GarbageTests {
 
     @Test("garbage on a client or peer port neither crashes a member nor affects other connections")
     func garbage() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let bystander = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(size: 3)
+        let bystander = try await cluster.connect()
         let preface = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
         let emptySettings: [UInt8] = [0, 0, 0, 4, 0, 0, 0, 0, 0]
         var noise = Seeded(seed: 42)
@@ -57,9 +55,7 @@ struct GarbageTests {
         "a peer with another protocol version is rejected, and the log names both versions",
         arguments: [1, 3] as [UInt16])
     func otherPeerProtocol(version: UInt16) async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         var hello = PeerHello(
             kind: .main, clusterID: 1, sender: 2, receiver: 3,
             directoryID: DirectoryID(high: 4, low: 5), incarnation: 6)

@@ -10,13 +10,6 @@ import Testing
 struct GatewayLoadTests {
     private static let valueBytes = 100_000
 
-    private static func lone() async throws -> (ProcessCluster, RawClient) {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
-    }
-
     private static func load(_ client: RawClient, puts: Int) async throws {
         try await concurrently(0..<puts, width: 16) { number in
             try await client.put("big", bytes: [UInt8](repeating: 7, count: valueBytes))
@@ -38,11 +31,13 @@ struct GatewayLoadTests {
         let puts = 200
         let withoutWatchers: Int
         do {
-            let (cluster, client) = try await Self.lone()
+            let cluster = try await ProcessCluster.started(size: 1)
+            let client = try await cluster.connect()
             try await Self.load(client, puts: puts)
             withoutWatchers = try cluster.residentBytes(0)
         }
-        let (cluster, client) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         var watchers: [GatewayClient] = []
         for _ in 0..<4 {
             let watcher = try await GatewayClient.connect(port: cluster.clientPorts[0])
@@ -76,7 +71,8 @@ struct GatewayLoadTests {
 
     @Test("a range too large for the event loop is correct, and is streamed at the reader's pace")
     func largeRange() async throws {
-        let (cluster, client) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         try await concurrently(0..<400, width: 16) { number in
             try await client.put(
                 "key/\(1_000 + number)", bytes: [UInt8](repeating: 7, count: 50_000))
@@ -105,7 +101,8 @@ struct GatewayLoadTests {
     @Test("pipelined requests of a stalled client are not buffered") func pipelined()
         async throws
     {
-        let (cluster, client) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         try await concurrently(0..<2, width: 2) { number in
             try await client.put("key/\(number)", bytes: [UInt8](repeating: 7, count: 100_000))
         }
@@ -129,7 +126,8 @@ struct GatewayLoadTests {
     @Test("the socket of an idle watch is closed as soon as its client disconnects") func leavers()
         async throws
     {
-        let (cluster, client) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         // Wait for a response, so that the count includes this client's own socket.
         _ = try await client.put("a", "0")
         let before = try Self.openSockets(cluster)
@@ -147,7 +145,8 @@ struct GatewayLoadTests {
 
     @Test("a thousand idle connections and an oversized body do not affect other clients")
     func idlersAndEndlessBodies() async throws {
-        let (cluster, client) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let before = try cluster.residentBytes(0)
         var idlers: [GatewayClient] = []
         for number in 0..<1_000 {

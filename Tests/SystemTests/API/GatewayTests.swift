@@ -8,13 +8,6 @@ import Testing
 /// Tests the JSON gateway of real members with curl and with our own client.
 @Suite("JSON over HTTP", .serialized)
 struct GatewayTests {
-    private static func lone(_ arguments: [String] = []) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 1, extraArguments: arguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
-
     /// Returns curl's output, with each response header reduced to its revision.
     private func curl(
         _ cluster: ProcessCluster, _ path: String, _ body: String, _ options: String...
@@ -28,7 +21,7 @@ struct GatewayTests {
 
     @Test("key, transaction and lease responses match byte for byte", .needs(.curl))
     func curl() async throws {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let pair = { "{\"key\":\"\(base64($0))\",\"value\":\"\(base64($1))\"}" }
         #expect(try curl(cluster, "/v3/kv/put", pair("a", "1")) == "{r2}")
         #expect(
@@ -69,7 +62,7 @@ struct GatewayTests {
     @Test("each message of a stream is a chunk and a line", .needs(.curl)) func chunks()
         async throws
     {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let response = try curl(
             cluster, "/v3/lease/keepalive", "{\"ID\":1} {\"ID\":2}", "--raw", "-i")
         let lines = response.split(separator: "\r\n", omittingEmptySubsequences: false)
@@ -83,9 +76,9 @@ struct GatewayTests {
     }
 
     @Test("every method responds as it does over gRPC") func methods() async throws {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
-        let grpc = try await RawClient.connect(port: cluster.clientPorts[0])
+        let grpc = try await cluster.connect()
         // Only the first empty compaction request succeeds, so use that one up.
         try await grpc.compact(revision: 0)
         var codes: [Int: Int] = [:]
@@ -140,7 +133,7 @@ struct GatewayTests {
     func badRequest(
         path: String, body: String, status: Int, code: Int, message: String
     ) async throws {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         let response = try await client.call(path, body)
         #expect(response.status == status && response.body["code"] as? Int == code, "\(response)")
@@ -152,7 +145,7 @@ struct GatewayTests {
 
     @Test("the error details carry the explanation that etcd's message lacks", .needs(.curl))
     func details() async throws {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         let value = String(repeating: "A", count: 4 * 600_000)
         let response = try await client.call(
@@ -169,7 +162,7 @@ struct GatewayTests {
 
     @Test("streaming methods report errors in the stream error format", .needs(.curl))
     func streamErrors() async throws {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         for (path, body, http, code) in [
             ("/v3/watch", "", 400, 3), ("/v3/watch", "{\"create\":{}}", 400, 3),
@@ -185,7 +178,7 @@ struct GatewayTests {
 
     @Test("one request can create several watches, and compacted or rejected ones are reported")
     func watches() async throws {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let port = cluster.clientPorts[0]
         let writer = try await RawClient.connect(port: port)
         for number in 0..<5 { _ = try await writer.put("a", "\(number)") }
@@ -229,7 +222,7 @@ struct GatewayTests {
 
     @Test("a member that shuts down ends its watches with the reason") func stopping() async throws
     {
-        let cluster = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         try await client.send("/v3/watch", "{\"create_request\":{\"key\":\"YQ==\"}}")
         #expect(try await client.status() == 200)
@@ -267,7 +260,8 @@ struct GatewayTests {
     @Test("--enable-grpc-gateway=false disables the gateway", .needs(.curl)) func disabled()
         async throws
     {
-        let cluster = try await Self.lone(["--enable-grpc-gateway=false"])
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: ["--enable-grpc-gateway=false"])
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         let response = try await client.call("/v3/kv/range", "{\"key\":\"YQ==\"}")
         #expect(response.status == 404)

@@ -25,9 +25,7 @@ struct HostileRequestTests {
 
     @Test("a request at the size limit is served, and one byte more is rejected with etcd's error")
     func tooLarge() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         for port in cluster.clientPorts {
             let client = try await RawClient.connect(port: port)
             let fitting = Self.put(messageBytes: Self.maxRequestBytes)
@@ -139,9 +137,7 @@ struct HostileRequestTests {
 
     @Test("floods within the limits are served, and larger ones close only their own connection")
     func floods() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let port = cluster.clientPorts[0]
         let bystander = try await RawClient.connect(port: port)
 

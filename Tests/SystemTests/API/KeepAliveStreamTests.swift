@@ -33,9 +33,7 @@ struct KeepAliveStreamTests {
     private static func atEachMember(
         _ body: (RawClient, _ lease: Int64) async throws -> Void
     ) async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         for port in cluster.clientPorts {
             let client = try await RawClient.connect(port: port)
             try await body(client, try await client.grantLease(seconds: seconds))
@@ -69,10 +67,8 @@ struct KeepAliveStreamTests {
     @Test("renewing an unknown lease returns TTL 0, and the stream stays open") func gone()
         async throws
     {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let stream = client.connection.openStream(GRPCRequest(path: RPCMethod.leaseKeepAlive.path))
         let lease = try await client.grantLease(seconds: Self.seconds)
         for (id, seconds) in [(lease + 1, 0), (lease, Self.seconds)] {

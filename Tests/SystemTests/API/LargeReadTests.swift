@@ -29,9 +29,8 @@ struct LargeReadTests {
     }
 
     private static func loaded(size: Int, keys: Int) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: size, extraArguments: ["--max-txn-ops", "4000"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(
+            size: size, extraArguments: ["--max-txn-ops", "4000"])
         try await script("load", cluster, 0, keys: keys)
         return cluster
     }
@@ -51,7 +50,7 @@ struct LargeReadTests {
         .needs(.curl))
     func whole() async throws {
         let cluster = try await Self.loaded(size: 1, keys: Self.keys)
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         let before = try cluster.residentBytes(0)
         let stop = StopFlag()
         async let probed = client.probe(until: stop)

@@ -10,9 +10,7 @@ struct LargeRevisionTests {
 
     /// A member with 12 MB of keys under `k/`.
     private static func filled() async throws -> (ProcessCluster, RawClient) {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         var limits = HTTP2Limits()
         (limits.maximumMessageBytes, limits.maximumAssemblyBytes) = (1 << 30, 1 << 30)
         let client = try await RawClient.connect(port: cluster.clientPorts[0], limits: limits)
@@ -68,7 +66,7 @@ struct LargeRevisionTests {
     @Test("a member that shuts down in the middle of a large message exits cleanly")
     func stopped() async throws {
         let (cluster, client) = try await Self.filled()
-        let stalled = try await RawClient.connect(port: cluster.clientPorts[0])
+        let stalled = try await cluster.connect()
         let stream = try await stalled.watch("k/", isPrefix: true)
         try await stalled.connection.channel.setOption(.autoRead, value: false).get()
         let reader = try await client.watch("k/", isPrefix: true)

@@ -7,10 +7,8 @@ struct LargestRequestTests {
 
     @Test("maximum-size puts are accepted by every member and survive killing all members")
     func puts() async throws {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 3, extraArguments: ["--max-request-bytes", "\(Self.largest)"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
         // The request's other fields take less than 100 bytes.
         let value = String(repeating: "x", count: Self.largest - 100)
         for (position, port) in cluster.clientPorts.enumerated() {
@@ -23,8 +21,7 @@ struct LargestRequestTests {
             await client.connection.close()
         }
         for position in 0..<3 { cluster.kill9(position) }
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        try await cluster.startAllAndWait()
         var limits = HTTP2Limits()
         limits.maximumMessageBytes = 4 * Self.largest
         let client = try await RawClient.connect(port: cluster.clientPorts[0], limits: limits)

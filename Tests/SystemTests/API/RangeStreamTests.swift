@@ -13,10 +13,7 @@ struct RangeStreamTests {
 
     /// Writes 6 MB under `p/`.
     private func load(_ cluster: ProcessCluster) async throws -> KVClient {
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = KVClient(
-            KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints)))
+        let client = try cluster.makeClient()
         for start in stride(from: 0, to: Self.keys.count, by: 100) {
             let puts = Self.keys[start..<start + 100].map {
                 KVTransaction.Operation.put($0, String(repeating: $0, count: 300))
@@ -44,7 +41,7 @@ struct RangeStreamTests {
 
     @Test("the messages merge into the response of Range, and only the last has its header")
     func merged() async throws {
-        let cluster = try ProcessCluster(size: 1)
+        let cluster = try await ProcessCluster.started(size: 1)
         let client = try await load(cluster)
         _ = try await client.commit(KVTransaction(then: [.delete(.prefix("p/105"))]))
         let options: [(inout Etcd.RangeRequest) -> Void] =
@@ -94,7 +91,7 @@ struct RangeStreamTests {
 
     @Test("a scan streams one revision, and continues with pages if its member dies", .needs(.curl))
     func scan() async throws {
-        let cluster = try ProcessCluster(size: 3)
+        let cluster = try await ProcessCluster.started(size: 3)
         let client = try await load(cluster)
         var keys: [String] = []
         try await client.scan(.prefix("p/")) { keys += $0.map(\.keyText) }

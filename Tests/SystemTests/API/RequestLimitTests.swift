@@ -47,12 +47,10 @@ struct RequestLimitTests {
 
     @Test("a connection over its rate limit is rejected without affecting other connections")
     func connections() async throws {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1, extraArguments: ["--connection-rate-limit", "20"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let eager = try await RawClient.connect(port: cluster.clientPorts[0])
-        let other = try await RawClient.connect(port: cluster.clientPorts[0])
+        let eager = try await cluster.connect()
+        let other = try await cluster.connect()
         let (served, refusals) = try await burst(eager)
         // The initial burst, plus the tokens that were added during it.
         #expect(served >= 20 && served < 100)
@@ -70,9 +68,8 @@ struct RequestLimitTests {
 
     @Test("a user's rate limit applies across all connections", .needs(.curl))
     func users() async throws {
-        let cluster = try ProcessCluster(size: 1, extraArguments: ["--user-rate-limit", "20"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: ["--user-rate-limit", "20"])
         func kvctl(_ arguments: String...) throws -> (output: String, errors: String, code: Int32) {
             try run(
                 ProcessCluster.program("kvctl").path, arguments,
@@ -101,10 +98,8 @@ struct RequestLimitTests {
 
     @Test("an overloaded cluster responds to health probes and keeps its leader", .needs(.curl))
     func overload() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let term = try await RawClient.connect(port: cluster.clientPorts[0]).status().raftTerm
+        let cluster = try await ProcessCluster.started(size: 3)
+        let term = try await cluster.connect().status().raftTerm
         let stop = StopFlag()
         let value = String(repeating: "x", count: 1_000)
         try await withThrowingTaskGroup(of: Int.self) { group in
@@ -142,6 +137,6 @@ struct RequestLimitTests {
             stop.set()
             #expect(try await group.reduce(0, +) > 1_000)
         }
-        #expect(try await RawClient.connect(port: cluster.clientPorts[0]).status().raftTerm == term)
+        #expect(try await cluster.connect().status().raftTerm == term)
     }
 }

@@ -34,13 +34,11 @@ struct ScaleTests {
 
     @Test("1,000 watches of one key see each put exactly once and in order")
     func watches() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         var clients: [RawClient] = []
         var streams: [GRPCClientStream] = []
         for number in 0..<Self.connections {
-            let client = try await RawClient.connect(port: cluster.clientPorts[number % 3])
+            let client = try await cluster.connect(number % 3)
             clients.append(client)
             for _ in 0..<Self.streamsPerConnection {
                 streams.append(try await client.watch("hot", count: Self.watchesPerStream))
@@ -119,9 +117,7 @@ struct ScaleTests {
         "10,000 leases expire on time with their keys while renewals and puts continue",
         .needs(.curl))
     func leases() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         var clients: [RawClient] = []
         for port in cluster.clientPorts { clients.append(try await RawClient.connect(port: port)) }
         var kept: [Int64] = []

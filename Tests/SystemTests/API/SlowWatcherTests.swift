@@ -29,13 +29,6 @@ struct SlowWatcherTests {
         }
     }
 
-    private static func lone(_ arguments: String...) async throws -> (ProcessCluster, RawClient) {
-        let cluster = try ProcessCluster(size: 1, extraArguments: arguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
-    }
-
     /// Reads through revision `last`, and requires every revision from `first` in order.
     private static func read(
         _ stream: GRPCClientStream, from first: Int64, through last: Int64
@@ -59,12 +52,14 @@ struct SlowWatcherTests {
     func slow() async throws {
         let withoutWatchers: Int
         do {
-            let (cluster, client) = try await Self.lone()
+            let cluster = try await ProcessCluster.started(size: 1)
+            let client = try await cluster.connect()
             try await Self.load(client)
             withoutWatchers = try cluster.residentBytes(0)
             await client.connection.close()
         }
-        let (cluster, client) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let port = cluster.clientPorts[0]
         // One client stops consuming, which fills its stream's window. The other two stop reading,
         // which fills their sockets.
@@ -101,12 +96,13 @@ struct SlowWatcherTests {
 
     @Test("many stalled watchers stay within the memory budget and lose no events")
     func crowd() async throws {
-        let (cluster, client) = try await Self.lone(
-            "--client-memory-bytes=\(Self.allowedBytesInCrowd)")
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: ["--client-memory-bytes=\(Self.allowedBytesInCrowd)"])
+        let client = try await cluster.connect()
         var connections: [RawClient] = []
         var streams: [GRPCClientStream] = []
         for _ in 0..<3 {
-            let connection = try await RawClient.connect(port: cluster.clientPorts[0])
+            let connection = try await cluster.connect()
             for _ in 0..<Self.streamsInCrowd / 3 {
                 streams.append(try await connection.watch("big"))
             }

@@ -30,7 +30,7 @@ struct ClientDeadlineTests {
         try cluster.start(0)
         var client: RawClient?
         while client == nil {
-            client = try? await RawClient.connect(port: cluster.clientPorts[0])
+            client = try? await cluster.connect()
             // Poll, because there is no signal when a process starts listening.
             if client == nil { try await Task.sleep(for: .milliseconds(20)) }
             try #require(cluster.isRunning(0), "\(cluster.log(0))")

@@ -19,9 +19,7 @@ struct ClientLoginTests {
     private func started(
         size: Int = 1, extraArguments: [String] = []
     ) async throws -> (cluster: ProcessCluster, root: KVClient) {
-        let cluster = try ProcessCluster(size: size, extraArguments: extraArguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: size, extraArguments: extraArguments)
         // Authentication is still disabled. The client works without a token, and logs in when it
         // needs one.
         let root = try client(cluster, "root")

@@ -8,17 +8,10 @@ import Testing
 /// Tests `KVDiscovery` and `KVClient.follow` against real members.
 @Suite("Service discovery in Swift", .serialized)
 struct DiscoveryTests {
-    private func started(members: Int = 3) async throws -> (ProcessCluster, KVClient) {
-        let cluster = try ProcessCluster(size: members)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let endpoints = try Endpoint.list(cluster.endpoints)
-        return (cluster, KVClient(KVClientConfiguration(endpoints: endpoints)))
-    }
-
     @Test("following a range misses no change across compactions and member crashes")
     func follow() async throws {
-        let (cluster, client) = try await started()
+        let cluster = try await ProcessCluster.started(size: 3)
+        let client = try cluster.makeClient()
         try await client.put("a/1", "x")
         let seen = Mutex<[String: String]>([:])
         let following = Task {
@@ -90,7 +83,8 @@ struct DiscoveryTests {
 
     @Test("instance lists follow registrations, and come from the cache file during an outage")
     func instances() async throws {
-        let (cluster, client) = try await started(members: 1)
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
         let copy = cluster.directory.appendingPathComponent("copy").path
         let told = Told()
         let session = LeaseSession(client, ttlSeconds: 60) { client, lease in
@@ -127,7 +121,8 @@ struct DiscoveryTests {
 
     @Test("the balancer retries on the next instance, and avoids a failing one for a while")
     func balancer() async throws {
-        let (cluster, client) = try await started(members: 1)
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
         // Keep the cluster alive; its deinit stops the members.
         defer { withExtendedLifetime(cluster) {} }
         let balancer = ServiceBalancer("web", client)

@@ -9,12 +9,9 @@ struct LeadershipAndLastWillTests {
     private let election = Array("scheduler".utf8)
 
     private func withClient(_ body: (KVClient) async throws -> Void) async throws {
-        let cluster = try ProcessCluster(size: 1)
+        let cluster = try await ProcessCluster.started(size: 1)
         defer { withExtendedLifetime(cluster) {} }
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = KVClient(
-            KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints)))
+        let client = try cluster.makeClient()
         try await body(client)
         await client.shutdown()
     }

@@ -9,7 +9,7 @@ struct TypedClientTests {
     @Test("every condition and operation has the intended effect on the server")
     func transactions() async throws {
         let harness = try await KvctlHarness()
-        let client = KVClient(.init(endpoints: try Endpoint.list(harness.cluster.endpoints)))
+        let client = try harness.cluster.makeClient()
         let lease = try await client.leaseGrant(ttlSeconds: 600).id
         let created = try await client.put("k", "a").header.revision
         let stale = try #require(try await client.get("k"))
@@ -41,7 +41,7 @@ struct TypedClientTests {
     @Test("the sequence follows a leader's election, proclamation and resignation")
     func leaderChanges() async throws {
         let harness = try await KvctlHarness()
-        let client = KVClient(.init(endpoints: try Endpoint.list(harness.cluster.endpoints)))
+        let client = try harness.cluster.makeClient()
         var changes = client.leaderChanges(of: "e").makeAsyncIterator()
         #expect(try await changes.next() == .some(nil))
         let (values, proclaim) = AsyncStream<String>.makeStream()

@@ -5,19 +5,10 @@ import Testing
 /// Empty members with bootstrap settings, with and without an existing cluster.
 @Suite("Cluster bootstrap", .serialized)
 struct BootstrapTests {
-    private func kvctl(_ cluster: ProcessCluster, _ arguments: String...) throws -> (
-        output: String, errors: String, code: Int32
-    ) {
-        try run(
-            ProcessCluster.program("kvctl").path, ["--endpoints", cluster.endpoints] + arguments)
-    }
-
     /// Three members with some keys.
-    private func cluster() async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+    private func clusterWithKeys() async throws -> ProcessCluster {
+        let cluster = try await ProcessCluster.started(size: 3)
+        let client = try await cluster.connect()
         for number in 0..<20 { _ = try await client.put("key\(number)", "value") }
         await client.connection.close()
         return cluster
@@ -42,7 +33,7 @@ struct BootstrapTests {
             cluster.log(position).contains(text)
         }
         #expect(cluster.isRunning(position))
-        let client = try? await RawClient.connect(port: cluster.clientPorts[position])
+        let client = try? await cluster.connect(position)
         #expect((try? await client?.status()) == nil)
         #expect(try ProcessCluster.probe(cluster.clientPorts[position], "/readyz").status == 503)
     }
@@ -81,7 +72,7 @@ struct BootstrapTests {
         "two of three members that lost their data do not bootstrap again, and a restore recovers the cluster",
         .needs(.curl))
     func majorityLost() async throws {
-        let cluster = try await cluster()
+        let cluster = try await clusterWithKeys()
         for position in [1, 2] { try lose(position, of: cluster) }
         // After this restart the member applies nothing until there is a leader.
         cluster.kill9(0)
@@ -114,7 +105,7 @@ struct BootstrapTests {
 
     @Test("a member that lost its data cannot rejoin until it is replaced", .needs(.curl))
     func oneLost() async throws {
-        let cluster = try await cluster()
+        let cluster = try await clusterWithKeys()
         try lose(2, of: cluster)
         // The member must not bootstrap again, even with the flag that skips the wait.
         try cluster.start(2, cluster.arguments(2) + [ProcessCluster.withoutWaiting])
@@ -122,7 +113,7 @@ struct BootstrapTests {
         #expect(cluster.log(2).contains("kvctl member replace n2"))
         try cluster.start(2)
         try await waits(cluster, 2, saying: "This member waits until then")
-        let replaced = try kvctl(cluster, "member", "replace", "n2")
+        let replaced = try cluster.control("member", "replace", "n2")
         #expect(replaced.code == 0, "\(replaced.errors)")
         try await cluster.waitUntilServing()
         try await expectKeys(in: cluster)
@@ -143,7 +134,7 @@ struct BootstrapTests {
                 position, cluster.arguments(position) + [ProcessCluster.withoutWaiting])
         }
         try await eventually("two of three serve: \(cluster.log(0))") {
-            try kvctl(cluster, "put", "key", "value").code == 0
+            try cluster.control("put", "key", "value").code == 0
         }
         // The third member can still join later.
         try cluster.start(2)
@@ -154,7 +145,7 @@ struct BootstrapTests {
         "a single-member cluster does not bootstrap beside its former cluster, and exits if forced to"
     )
     func alone() async throws {
-        let cluster = try await cluster()
+        let cluster = try await clusterWithKeys()
         try lose(2, of: cluster)
         var arguments = cluster.arguments(2)
         arguments[try #require(arguments.firstIndex(of: "--initial-cluster")) + 1] =

@@ -7,13 +7,11 @@ import Testing
 struct CatchUpTests {
     @Test("a follower that lags beyond the log receives a snapshot while writes continue")
     func snapshot() async throws {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 3, extraArguments: ["--snapshot-count", "500"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         let follower = try await client.status().leader == client.status().header.memberID ? 1 : 0
-        let survivor = try await RawClient.connect(port: cluster.clientPorts[1 - follower])
+        let survivor = try await cluster.connect(1 - follower)
         await client.connection.close()
         try await concurrently(0..<500, width: 32) { number in
             try await survivor.put("load/\(number)", bytes: [1])

@@ -32,16 +32,14 @@ struct ClonedMemberTests {
 
     /// Checks that the original member still serves writes.
     private func checkServing(_ cluster: ProcessCluster) async throws {
-        let client = try await RawClient.connect(port: cluster.clientPorts[2])
+        let client = try await cluster.connect(2)
         for number in 0..<200 { _ = try await client.put("key", "\(number)") }
         await client.connection.close()
     }
 
     @Test("a process on a stale copy exits, and the original member keeps serving")
     func olderCopy() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         #expect(cluster.terminate(2) == 0)
         let copy = try copyDirectory(of: cluster)
         try cluster.start(2)
@@ -60,9 +58,7 @@ struct ClonedMemberTests {
         "a clone of a running member is rejected without flooding the log, and the original keeps serving"
     )
     func clone() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         try await checkServing(cluster)
         try await Task.sleep(for: .seconds(1))
         let clone = try startClone(try copyDirectory(of: cluster), of: cluster)

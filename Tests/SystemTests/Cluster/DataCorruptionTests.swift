@@ -49,9 +49,7 @@ struct DataCorruptionTests {
 
     @Test("a diverged member rejects requests until it is resynced, while the others keep serving")
     func resync() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         #expect(try kvctl(cluster, "put", "greeting", "right").code == 0)
         #expect(cluster.terminate(2) == 0)
         try spoil(cluster.dataDirectory(2))

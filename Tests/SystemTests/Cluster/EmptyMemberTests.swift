@@ -8,9 +8,7 @@ struct EmptyMemberTests {
         "an empty member waits for its replacement with initial-cluster-state=existing",
         .needs(.curl))
     func lostVolume() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         cluster.kill9(2)
         try FileManager.default.removeItem(atPath: cluster.dataDirectory(2))
         try cluster.start(2, cluster.arguments(2) + ["--initial-cluster-state=existing"])
@@ -26,9 +24,8 @@ struct EmptyMemberTests {
         "an empty member does not bootstrap its own cluster at a URL that another cluster has added"
     )
     func addedWithoutSettings() async throws {
-        let (cluster, added) = (try ProcessCluster(size: 1), try ProcessCluster(size: 1))
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let added = try ProcessCluster(size: 1)
         let url = "http://127.0.0.1:\(added.peerPorts[0])"
         try #require(try cluster.control("member", "add", "n1", "--peer-urls", url).code == 0)
         try added.start(0, added.arguments(0).filter { $0 != ProcessCluster.withoutWaiting })
@@ -40,9 +37,7 @@ struct EmptyMemberTests {
 
     @Test("a member restored as a cluster of one exits before it serves a client")
     func restoredAlone() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let (directory, file) = (cluster.dataDirectory(2), cluster.directory.path + "/backup")
         try #require(try cluster.control("snapshot", "save", file).code == 0)
         cluster.kill9(2)

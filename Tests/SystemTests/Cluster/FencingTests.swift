@@ -7,9 +7,7 @@ import Testing
 @Suite("Fencing the source of a restore", .serialized)
 struct FencingTests {
     private func disaster(_ flags: String...) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         try #require(try cluster.control("put", "k", "old", on: 2).code == 0)
         for position in 0..<3 { cluster.kill9(position) }
         let directory = cluster.dataDirectory(2)

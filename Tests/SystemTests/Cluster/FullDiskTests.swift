@@ -47,10 +47,9 @@ struct FullDiskTests {
         let cluster = try ProcessCluster(size: 3)
         let disk = try SmallDisk(cluster.dataDirectory(2), mebibytes: 160)
         defer { cluster.kill9(2) }
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        try await cluster.startAllAndWait()
         disk.fill()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         try await concurrently(0..<600, width: 8) { number in
             // If the full member is the leader, puts are rejected while it transfers leadership.
             try await eventually("put \(number)") {
@@ -93,10 +92,9 @@ struct FullDiskTests {
         let cluster = try ProcessCluster(size: 1)
         let disk = try SmallDisk(cluster.dataDirectory(0), mebibytes: 64)
         defer { cluster.kill9(0) }
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        try await cluster.startAllAndWait()
         disk.fill()
-        var client = try await RawClient.connect(port: cluster.clientPorts[0])
+        var client = try await cluster.connect()
         var refusal: GRPCCallError?
         var written = 0
         while refusal == nil, written < 1_000 {
@@ -131,7 +129,7 @@ struct FullDiskTests {
         cluster.kill9(0)
         try cluster.start(0, cluster.arguments(0) + ["--snapshot-format=etcd"])
         try await cluster.waitUntilServing()
-        client = try await RawClient.connect(port: cluster.clientPorts[0])
+        client = try await cluster.connect()
         #expect(try await client.count(prefix: "load/") == written)
         disk.fill()
         let export = try run(

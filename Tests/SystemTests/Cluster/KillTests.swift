@@ -63,9 +63,7 @@ struct KillTests {
 
     @Test("repeatedly killing one member at a time loses no acknowledged write")
     func oneAtATime() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let ledger = Ledger()
         let end = ContinuousClock.now + .seconds(8)
         let ports = cluster.clientPorts
@@ -96,9 +94,7 @@ struct KillTests {
         "repeatedly killing all members at once loses no acknowledged write",
         arguments: [nil, URL(fileURLWithPath: "/dev/shm")])
     func allAtOnce(parent: URL?) async throws {
-        let cluster = try ProcessCluster(size: 3, in: parent)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3, in: parent)
         let ledger = Ledger()
         let end = ContinuousClock.now + .seconds(6)
         let ports = cluster.clientPorts
@@ -122,10 +118,8 @@ struct KillTests {
 
     @Test("after the leader is killed, writes resume within an election timeout")
     func failover() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let leader = try #require(try await leaderPosition(cluster))
+        let cluster = try await ProcessCluster.started(size: 3)
+        let leader = try await cluster.leader()
         let survivor = (leader + 1) % 3
         let ledger = Ledger()
         let port = cluster.clientPorts[survivor]
@@ -144,22 +138,10 @@ struct KillTests {
             "the longest gap was \(gap); the survivor's log: \(cluster.log(survivor))")
     }
 
-    private func leaderPosition(_ cluster: ProcessCluster) async throws -> Int? {
-        for (position, port) in cluster.clientPorts.enumerated() {
-            let client = try await RawClient.connect(port: port)
-            let status = try await client.status()
-            await client.connection.close()
-            if status.leader == status.header.memberID { return position }
-        }
-        return nil
-    }
-
     @Test("on SIGTERM the leader transfers leadership, finishes accepted requests and exits with 0")
     func terminate() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let leader = try #require(try await leaderPosition(cluster))
+        let cluster = try await ProcessCluster.started(size: 3)
+        let leader = try await cluster.leader()
         let ledger = Ledger()
         let port = cluster.clientPorts[(leader + 1) % 3]
         let end = ContinuousClock.now + .seconds(2)

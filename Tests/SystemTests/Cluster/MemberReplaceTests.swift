@@ -6,10 +6,8 @@ import Testing
 struct MemberReplaceTests {
     @Test("member replace can be resumed after the removal and after the addition")
     func repeated() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[2])
+        let cluster = try await ProcessCluster.started(size: 3)
+        let client = try await cluster.connect(2)
         let id = String(try await client.status().header.memberID, radix: 16)
         #expect(cluster.terminate(2) == 0)
         try FileManager.default.removeItem(atPath: cluster.dataDirectory(2))

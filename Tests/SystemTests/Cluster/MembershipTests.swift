@@ -47,9 +47,7 @@ struct MembershipTests {
         "a member added with etcdctl joins, can become the leader, and exits when removed",
         .needs(.etcdctl))
     func growth() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         _ = try kvctl(cluster, "put", "early", "1")
         let ports = try Ports.free(2)
         let url = "http://127.0.0.1:\(ports[1])"
@@ -84,9 +82,7 @@ struct MembershipTests {
 
     @Test("a member that was down follows a leader that was added in the meantime")
     func stranger() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         cluster.kill9(2)
         let ports = try Ports.free(2)
         let added = try kvctl(
@@ -110,9 +106,7 @@ struct MembershipTests {
 
     @Test("member replace rejects invalid replacements without changing the membership")
     func replacement() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let before = try kvctl(cluster, "member", "list")
         func refusal(_ arguments: String...) throws -> String {
             let result = try run(
@@ -135,9 +129,7 @@ struct MembershipTests {
 
     @Test("a server that was never added exits and names kvctl member add")
     func unknown() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let ports = try Ports.free(2)
         let stranger = try start(
             """

@@ -7,15 +7,12 @@ import Testing
 struct MovedMemberTests {
     @Test("a member that missed a peer URL change still follows the moved leader", .needs(.curl))
     func missedUpdate() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        let spare = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let rows = try cluster.control("member", "list", on: 1).output.split(separator: "\n")
         let id = try #require(rows.first { $0.contains(", n1, ") }?.split(separator: ",").first)
         cluster.kill9(2)
         try await cluster.waitForReadiness(0)
-        let url = "http://127.0.0.1:\(spare.peerPorts[0])"
+        let url = "http://127.0.0.1:\(try Ports.free(1)[0])"
         let update = try cluster.control(
             "member", "update", String(id), "--peer-urls=\(url)", on: 0)
         try #require(update.code == 0, "\(update.errors)")

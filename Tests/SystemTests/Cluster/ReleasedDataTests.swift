@@ -57,8 +57,7 @@ struct ReleasedDataTests {
             toPath: cluster.dataDirectory(0))
         // The second round reads what this version wrote there.
         for _ in 0..<2 {
-            try cluster.startAll()
-            try await cluster.waitUntilServing()
+            try await cluster.startAllAndWait()
             try await expectAll(of: "\(version)/single.before.json", at: cluster.clientPorts[0])
             cluster.kill9(0)
         }
@@ -105,7 +104,7 @@ struct ReleasedDataTests {
         arguments: ["00d0c9c"])
     func restored(version: String) async throws {
         for source in ["single.snap", "single.tar.xz"] {
-            let cluster = try ProcessCluster(size: 1)
+            let cluster = try await ProcessCluster.started(size: 1)
             var path = Self.folder.appendingPathComponent("\(version)/\(source)").path
             if source.hasSuffix(".tar.xz") {
                 try unpack("\(version)/\(source)", to: cluster.directory)
@@ -119,12 +118,10 @@ struct ReleasedDataTests {
                     "n0=http://127.0.0.1:\(cluster.peerPorts[0])",
                 ])
             try #require(result.code == 0, "\(result.errors)")
-            try cluster.startAll()
-            try await cluster.waitUntilServing()
             let text = try Data(
                 contentsOf: Self.folder.appendingPathComponent("\(version)/single.before.json"))
             let before = try Etcdserverpb_RangeResponse(jsonUTF8Data: text)
-            let client = try await RawClient.connect(port: cluster.clientPorts[0])
+            let client = try await cluster.connect()
             var everything = Etcdserverpb_RangeRequest()
             (everything.key, everything.rangeEnd) = (Data([0]), Data([0]))
             let now = try Etcdserverpb_RangeResponse(

@@ -138,9 +138,7 @@ struct RestoreOnEveryMemberTests {
 
     @Test("a member restored beside a live majority serves nothing", .needs(.curl))
     func besideLiveCluster() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let (directory, file) = (cluster.dataDirectory(2), cluster.directory.path + "/backup")
         try #require(try cluster.control("snapshot", "save", file).code == 0)
         try #require(try cluster.control("put", "k", "new").code == 0)

@@ -22,23 +22,11 @@ struct RestoreTests {
         ]
     }
 
-    private func leader(of cluster: ProcessCluster) async throws -> Int {
-        for (position, port) in cluster.clientPorts.enumerated() {
-            let client = try await RawClient.connect(port: port)
-            let status = try await client.status()
-            await client.connection.close()
-            if status.leader == status.header.memberID { return position }
-        }
-        throw CancellationError()
-    }
-
     @Test("restoring the only surviving directory of three loses no acknowledged write")
     func survivor() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         // Restore a follower, whose commit index lags behind its log.
-        let leader = try await leader(of: cluster)
+        let leader = try await cluster.leader()
         let (survivor, other) = ((leader + 1) % 3, (leader + 2) % 3)
         let load = AcknowledgedLoad()
         await load.start(on: [cluster.clientPorts[leader], cluster.clientPorts[survivor]])
@@ -77,7 +65,7 @@ struct RestoreTests {
             try votes(cluster) == 3
         }
         cluster.kill9(survivor)
-        let client = try await RawClient.connect(port: cluster.clientPorts[leader])
+        let client = try await cluster.connect(leader)
         try await eventually("two of three accept writes") {
             (try? await client.put("on", "1")) != nil
         }
@@ -101,9 +89,8 @@ struct RestoreTests {
         let restore = ["snapshot", "restore", file] + flags(cluster, 0)
         let result = try kvctl(restore + ["--without-users"])
         #expect(result.code == 0 && result.errors.contains("4 users"), "\(result.errors)")
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        try await cluster.startAllAndWait()
+        let client = try await cluster.connect()
         #expect(try await client.count(prefix: "/") == 16)
         let lease = try kvctl(["--endpoints", cluster.endpoints, "lease", "timetolive", "1b59"])
         #expect(lease.output.contains("granted with TTL(31536000s)"), "\(lease.output)")

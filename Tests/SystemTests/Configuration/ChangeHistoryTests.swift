@@ -115,7 +115,7 @@ struct ChangeHistoryTests {
             input: "\nput config/a bad\nput config/b bad\nput config/c bad\n\n\n")
         #expect(change.errors.contains("unless you run: kvctl confirm "))
         _ = try harness.kvctl("put", "config/c", "somebody's")
-        harness.cluster.kill9(try await ClientBehaviourTests.position(ofLeaderOf: harness.cluster))
+        harness.cluster.kill9(try await harness.cluster.leader())
         try await eventually("the change is reverted") {
             try harness.kvctl("get", "config/a", "--raw").output == "good"
         }

@@ -14,14 +14,6 @@ import Testing
 /// Tests `KVConfigurationProvider` against real members, as an application uses it.
 @Suite("Configuration from the store", .serialized)
 struct ConfigurationProviderTests {
-    private func started() async throws -> (cluster: ProcessCluster, client: KVClient) {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let configuration = KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints))
-        return (cluster, KVClient(configuration))
-    }
-
     /// The values that swift-configuration's provider tests expect.
     private static let wanted: KeyValuePairs<String, String> = [
         "string": "Hello", "int": "42", "double": "3.14", "bool": "true", "bytes": "magic",
@@ -61,7 +53,8 @@ struct ConfigurationProviderTests {
 
     @Test("swift-configuration's provider tests pass, with separate keys and with a document")
     func compatibility() async throws {
-        let (cluster, client) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
         for (key, value) in Self.wanted { try await client.put("/keys/\(key)", value) }
         try await client.put("/document/", Self.wantedDocument)
         for prefix in ["/keys", "/document"] {
@@ -69,12 +62,13 @@ struct ConfigurationProviderTests {
             try await ProviderCompatTest(provider: provider).runTest()
         }
         await client.shutdown()
-        _ = cluster
+        withExtendedLifetime(cluster) {}
     }
 
     @Test("a watcher receives changes, and keeps its values while the server is down")
     func changes() async throws {
-        let (cluster, client) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
         try await client.put("/app/http/port", "80")
         try await client.put("/app/name", "shop")
         let provider = try await KVConfigurationProvider(client, prefix: "/app/")
@@ -119,7 +113,8 @@ struct ConfigurationProviderTests {
 
     @Test("the cache file stays up to date, omits secrets, and is used at startup without a server")
     func copy() async throws {
-        let (cluster, client) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try cluster.makeClient()
         try await client.put("/app/db", "host: a\npassword: hidden")
         var options = KVConfigurationProvider.Options()
         options.secrets = ["db.password"]

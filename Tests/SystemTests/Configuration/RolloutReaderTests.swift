@@ -16,8 +16,7 @@ struct RolloutReaderTests {
         _ = try harness.kvctl("put", "config/limit", "10")
         var options = KVConfigurationProvider.Options()
         options.subscriber = try Subscriber("web-1,tier=canary")
-        let client = KVClient(
-            KVClientConfiguration(endpoints: try Endpoint.list(harness.cluster.endpoints)))
+        let client = try harness.cluster.makeClient()
         let provider = try await KVConfigurationProvider(
             client, prefix: "config/", options: options)
         let other = try await KVConfigurationProvider(client, prefix: "config/")

@@ -13,10 +13,8 @@ final class AgentHarness {
     private(set) var agent: BackgroundCommand?
 
     init(members: Int = 1) async throws {
-        cluster = try ProcessCluster(size: members)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        store = KVClient(KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints)))
+        cluster = try await ProcessCluster.started(size: members)
+        store = try cluster.makeClient()
         folder = cluster.directory.appendingPathComponent("agent")
         let ports = try Ports.free(2)
         (httpPort, dnsPort) = (ports[0], ports[1])

@@ -8,10 +8,8 @@ struct KvctlHarness {
     let client: RawClient
 
     init(size: Int = 1, serverArguments: [String] = []) async throws {
-        cluster = try ProcessCluster(size: size, extraArguments: serverArguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        client = try await RawClient.connect(port: cluster.clientPorts[0])
+        cluster = try await ProcessCluster.started(size: size, extraArguments: serverArguments)
+        client = try await cluster.connect()
     }
 
     /// A path in this test's temporary directory.

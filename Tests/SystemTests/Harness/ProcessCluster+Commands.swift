@@ -1,7 +1,31 @@
 import ProcessSupport
 import Foundation
+import KVClient
+import Testing
 
 extension ProcessCluster {
+    /// Opens a connection to one member.
+    func connect(_ position: Int = 0) async throws -> RawClient {
+        try await RawClient.connect(port: clientPorts[position])
+    }
+
+    /// A client of all members.
+    func makeClient() throws -> KVClient {
+        KVClient(KVClientConfiguration(endpoints: try Endpoint.list(endpoints)))
+    }
+
+    /// The position of the leader.
+    func leader() async throws -> Int {
+        var leader: Int?
+        for position in clientPorts.indices where leader == nil {
+            let client = try await connect(position)
+            let status = try await client.status()
+            await client.connection.close()
+            if status.leader == status.header.memberID { leader = position }
+        }
+        return try #require(leader, "no member leads")
+    }
+
     /// Runs kvctl against one member, or against all.
     @discardableResult
     func control(

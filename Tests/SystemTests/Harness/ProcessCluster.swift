@@ -50,6 +50,19 @@ final class ProcessCluster {
         self.launcher = launcher
     }
 
+    /// Starts a cluster, and waits until every member serves. A test that must act before or between
+    /// the starts creates the cluster with `init` instead.
+    static func started(
+        size: Int, in parent: URL? = nil, extraArguments: [String] = [], launcher: [String] = [],
+        environment: [String: String] = [:]
+    ) async throws -> ProcessCluster {
+        let cluster = try ProcessCluster(
+            size: size, in: parent, extraArguments: extraArguments, launcher: launcher)
+        cluster.environment = environment
+        try await cluster.startAllAndWait()
+        return cluster
+    }
+
     deinit {
         for process in processes {
             if let process, process.isRunning { kill(process.processIdentifier, SIGKILL) }
@@ -103,6 +116,11 @@ final class ProcessCluster {
     }
 
     func startAll() throws { for position in processes.indices { try start(position) } }
+
+    func startAllAndWait() async throws {
+        try startAll()
+        try await waitUntilServing()
+    }
 
     /// Waits until every member serves a linearizable read and has the client URLs of all members.
     func waitUntilServing(limit: Duration = .seconds(20)) async throws {

@@ -22,9 +22,7 @@ extension ProcessCluster {
     static func withUsers(
         size: Int = 3, extraArguments: [String] = []
     ) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: size, extraArguments: extraArguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: size, extraArguments: extraArguments)
         let ctl = Etcdctl(cluster: cluster)
         #expect(try ctl.run("put", "/bob/a", "1").code == 0)
         for (arguments, expected) in [

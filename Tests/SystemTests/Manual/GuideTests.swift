@@ -172,9 +172,7 @@ struct GuideTests {
         _ flags: [String] = [],
         _ body: (GuideExamples, KVClient, ProcessCluster) async throws -> Void
     ) async throws {
-        let cluster = try ProcessCluster(size: 1, extraArguments: flags)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: flags)
         for _ in 1...2 {
             let guide = GuideExamples()
             let client = try guide.connect(cluster.endpoints)

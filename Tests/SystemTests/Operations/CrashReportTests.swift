@@ -8,10 +8,8 @@ struct CrashReportTests {
         "has a backtrace but no registers or memory, which may hold keys and values",
         arguments: [nil, "symbolicate=off,color=no"])
     func content(settings: String?) async throws {
-        let cluster = try ProcessCluster(size: 1)
-        cluster.environment = settings.map { ["SWIFT_BACKTRACE": $0] } ?? [:]
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(
+            size: 1, environment: settings.map { ["SWIFT_BACKTRACE": $0] } ?? [:])
         kill(try cluster.processIdentifier(0), SIGSEGV)
         // Symbolication is slow.
         try await eventually("the report is complete: \(cluster.log(0))", limit: .seconds(60)) {

@@ -22,11 +22,9 @@ struct HealthTests {
     @Test("a serving member is healthy on every endpoint", .needs(.curl))
     func serving() async throws {
         let ports = try Ports.free(1)
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1,
             extraArguments: ["--listen-metrics-urls", "http://127.0.0.1:\(ports[0])"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
         for port in [cluster.clientPorts[0], ports[0]] {
             for path in ["/health", "/health?serializable=true", "/actuator/health"] {
                 let (status, body) = try get(path, port: port)
@@ -67,9 +65,7 @@ struct HealthTests {
 
     @Test("a member without a quorum is live but not ready", .needs(.curl))
     func withoutQuorum() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         cluster.kill9(1)
         cluster.kill9(2)
         let port = cluster.clientPorts[0]
@@ -98,10 +94,8 @@ struct HealthTests {
             .appendingPathComponent("martlet-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: file) }
         try "open sesame\r\n".write(toFile: file, atomically: true, encoding: .utf8)
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1, extraArguments: ["--health-details-key-file", file])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
         func status(_ arguments: String...) throws -> String {
             try run(
                 "curl",
@@ -146,9 +140,7 @@ struct HealthTests {
 
     @Test("an alarm makes a member unhealthy, unless it is excluded", .needs(.curl))
     func alarm() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let port = cluster.clientPorts[0]
         // Just after its start, a member has not yet learned that all members support alarms.
         try await eventually("an alarm can be raised") {

@@ -91,7 +91,7 @@ struct InterruptedCallsTests {
         for start in 0..<2 {
             try cluster.start(0)
             try await cluster.waitUntilServing()
-            let client = try await RawClient.connect(port: cluster.clientPorts[0])
+            let client = try await cluster.connect()
             for number in 0..<300 { _ = try await client.put("\(start)/\(number)", "value") }
             try await eventually("\(cluster.log(0))") {
                 cluster.log(0).contains("snapshot written")

@@ -32,7 +32,7 @@ struct MemoryLimitTests {
         // The long election timeout keeps this member a follower.
         try cluster.start(1, cluster.arguments(1) + ["--election-timeout=30000"])
         try await cluster.waitUntilServing(limit: .seconds(60))
-        let client = try await RawClient.connect(port: cluster.clientPorts[1])
+        let client = try await cluster.connect(1)
         let value = [UInt8](repeating: 7, count: 1_000_000)
         for _ in 0..<55 { try await client.put("key", bytes: value) }
         await client.connection.close()
@@ -46,15 +46,13 @@ struct MemoryLimitTests {
 
     @Test("is reported, and history is compacted before it is reached, also across a restart")
     func rlimit() async throws {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1, launcher: ["/bin/bash", "-c", #"ulimit -d 400000 && exec "$@""#, "bash"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
         #expect(cluster.log(0).contains("the memory limit is too low for the space quota"))
         let doctor = try run(
             ProcessCluster.program("kvctl").path, ["doctor", "--endpoints", cluster.endpoints])
         #expect(doctor.output.contains("its memory limit of 410 MB"), "\(doctor.output)")
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         let value = [UInt8](repeating: 7, count: 1_000_000)
         for _ in 0..<450 {
             // Writes are rejected while a snapshot keeps compacted history in memory.

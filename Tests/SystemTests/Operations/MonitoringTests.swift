@@ -74,9 +74,7 @@ struct MonitoringTests {
 
     @Test("promtool reports no problems in the metrics", .needs(.curl, .prometheus))
     func lint() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let text = try metrics(of: cluster.clientPorts[0])
         let result = try run(Self.program("promtool"), ["check", "metrics"], input: text)
         // etcd's names for its gauges of keys and watches end in `_total`.
@@ -88,9 +86,7 @@ struct MonitoringTests {
 
     @Test("each request is counted once, whatever its outcome", .needs(.curl))
     func calls() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let port = cluster.clientPorts[0]
         let client = try await RawClient.connect(port: port)
         for number in 0..<5 { _ = try await client.put("k\(number)", "v") }
@@ -120,9 +116,7 @@ struct MonitoringTests {
 
     @Test("a member reports when it last sent a snapshot", .needs(.curl, .etcdctl))
     func lastBackup() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let (port, series) = (cluster.clientPorts[0], "martlet_snapshot_sent_timestamp_seconds")
         #expect(value(series, in: try metrics(of: port)) == 0)
         let start = Date().timeIntervalSince1970.rounded(.down)
@@ -135,9 +129,7 @@ struct MonitoringTests {
 
     @Test("a watch stream counts as open until its client disconnects", .needs(.curl, .etcdctl))
     func openStreams() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let port = cluster.clientPorts[0]
         func openWatches() throws -> Double {
             let labels =
@@ -170,9 +162,7 @@ struct MonitoringTests {
         "Prometheus scrapes three members and has data for every dashboard query",
         .needs(.curl, .prometheus))
     func dashboard() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let prometheus = try Prometheus(scraping: cluster, program: Self.program("prometheus"))
         let port = cluster.clientPorts[0]
         let load = Task {

@@ -9,11 +9,9 @@ struct OpenFileTests {
 
     @Test("connections beyond the limit are rejected, and the log can still open new segments")
     func crowded() async throws {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1, launcher: ["/bin/sh", "-c", "ulimit -n \(Self.limit); exec \"$0\" \"$@\""])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         var idle: [Int32] = []
         defer { for descriptor in idle { close(descriptor) } }
         for _ in 0..<2 * Self.limit { idle.append(try Self.connect(cluster.clientPorts[0])) }

@@ -15,19 +15,6 @@ struct OverloadTests {
     private static let megabyte: [UInt8] = [UInt8](repeating: 7, count: 1_000_000)
     private static let patience: Duration = .seconds(60)
 
-    private static func lone(
-        _ arguments: [String] = []
-    ) async throws -> (cluster: ProcessCluster, client: RawClient) {
-        let cluster: ProcessCluster = try ProcessCluster(size: 1, extraArguments: arguments)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return (cluster, try await connect(cluster.clientPorts[0]))
-    }
-
-    private static func connect(_ port: Int) async throws -> RawClient {
-        try await RawClient.connect(port: port)
-    }
-
     /// Sends a request once, with a deadline that is long enough for a loaded machine.
     @discardableResult
     private static func call(
@@ -66,7 +53,7 @@ struct OverloadTests {
         (request.name, request.password) = ("alice", "secret")
         let message: [UInt8] = try request.serializedBytes()
         try await concurrently(0..<30, width: 30) { _ in
-            let client: RawClient = try await Self.connect(port)
+            let client: RawClient = try await RawClient.connect(port: port)
             let response: [UInt8] = try await Self.call(.authenticate, message, by: client)
             #expect(try !Etcdserverpb_AuthenticateResponse(serializedBytes: response).token.isEmpty)
             await client.connection.close()
@@ -76,7 +63,8 @@ struct OverloadTests {
 
     @Test("1,000 simultaneous large range requests all succeed")
     func lists() async throws {
-        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let port: Int = cluster.clientPorts[0]
         // The total exceeds the size of a range that is read in one step.
         try await concurrently(0..<30, width: 16) { number in
@@ -85,7 +73,7 @@ struct OverloadTests {
         let size: Int = try await Self.call(.range, Self.list("list/"), by: client).count
         try #require(size > 30 * 9_000)
         try await concurrently(0..<20, width: 20) { _ in
-            let reader: RawClient = try await Self.connect(port)
+            let reader: RawClient = try await RawClient.connect(port: port)
             try await concurrently(0..<50, width: 50) { _ in
                 let count: Int = try await Self.call(.range, Self.list("list/"), by: reader).count
                 #expect(count == size)
@@ -100,7 +88,8 @@ struct OverloadTests {
         "clients that do not read are disconnected, and a light client keeps working", .needs(.curl)
     )
     func eviction() async throws {
-        let (cluster, modest): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: Self.smallBudget)
+        let modest = try await cluster.connect()
         try await modest.put("big/0", bytes: Self.megabyte)
         // With so small a window, responses stay in the member instead of the kernel's buffers.
         var limits: HTTP2Limits = HTTP2Limits()
@@ -137,7 +126,8 @@ struct OverloadTests {
 
     @Test("ranges of large values stay within the budget while no client reads", .needs(.curl))
     func largeValues() async throws {
-        let (cluster, client) = try await Self.lone(Self.smallBudget)
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: Self.smallBudget)
+        let client = try await cluster.connect()
         for number in 0..<5 { try await client.put("big/\(number)", bytes: Self.megabyte) }
         var limits = HTTP2Limits()
         limits.streamReceiveWindowBytes = 65_535
@@ -170,11 +160,12 @@ struct OverloadTests {
 
     @Test("100 simultaneous puts of 1 MB all succeed with a budget of 16 MiB", .needs(.curl))
     func largePuts() async throws {
-        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone(Self.smallBudget)
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: Self.smallBudget)
+        let client = try await cluster.connect()
         let port: Int = cluster.clientPorts[0]
         // Connecting beside the puts could exceed the harness's connect timeout.
         var writers: [RawClient] = []
-        for _ in 0..<100 { writers.append(try await Self.connect(port)) }
+        for _ in 0..<100 { writers.append(try await RawClient.connect(port: port)) }
         try await concurrently(0..<100, width: 100) { [writers] number in
             var request: PutRequest = PutRequest()
             request.key = Array("big/\(number)".utf8)[...]
@@ -192,7 +183,8 @@ struct OverloadTests {
 
     @Test("a second snapshot download waits for the first")
     func snapshots() async throws {
-        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         // Larger than the flow-control windows and buffers, so the first download stalls until it
         // is read.
         let count: Int = 12
@@ -208,7 +200,7 @@ struct OverloadTests {
             stream.finishSending()
             return stream
         }
-        let other: RawClient = try await Self.connect(cluster.clientPorts[0])
+        let other: RawClient = try await cluster.connect()
         let first: GRPCClientStream = try await download(by: client)
         var sizes: [Int] = [try #require(try await first.receive()).count, 0]
         let second: GRPCClientStream = try await download(by: other)
@@ -224,7 +216,8 @@ struct OverloadTests {
 
     @Test("connections that are reset before they are accepted leave no session", .needs(.curl))
     func earlyResets() async throws {
-        let (cluster, client): (ProcessCluster, RawClient) = try await Self.lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let process: Int32 = try cluster.processIdentifier(0)
         let emptySettings: [UInt8] = [0, 0, 0, 4, 0, 0, 0, 0, 0]
         let greeting: [UInt8] = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8) + emptySettings
@@ -273,7 +266,7 @@ struct OverloadTests {
         proxy.send(SIGUSR1)
         try await eventually("the proxy is silent") { proxy.output.contains("silent") }
         // Each write needs both members.
-        let client: RawClient = try await Self.connect(cluster.clientPorts[0])
+        let client: RawClient = try await cluster.connect()
         try await eventually("writes resume: \(cluster.log(0))", limit: Self.patience) {
             (try? await client.put("after", "silence")) != nil
         }

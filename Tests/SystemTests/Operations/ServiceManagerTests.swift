@@ -47,7 +47,7 @@ struct ServiceManagerTests {
         try cluster.startAll()
         #expect(socket.next().split(separator: "\n").first == "READY=1")
         // The member must already be listening when it reports READY.
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         await client.connection.close()
         #expect(cluster.terminate(0) == 0)
         #expect(socket.next().split(separator: "\n").first == "STOPPING=1")

@@ -30,9 +30,7 @@ struct StartupCheckTests {
 
     @Test("reports a running member, intact data and damaged data")
     func data() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         #expect(try check(cluster.arguments(0)).output.contains("uses the data directory"))
         cluster.kill9(0)
 
@@ -52,9 +50,7 @@ struct StartupCheckTests {
 
     @Test("finds a damaged fence file and a port that another member uses")
     func laterProblems() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         #expect(try check(cluster.arguments(0)).code == 0)
         let second = try check(
             cluster.arguments(0) + ["--data-dir=\(cluster.directory.path)/other"])

@@ -13,10 +13,8 @@ struct StartupTests {
 
     /// A single member that has been started, given data and killed.
     private func stoppedMember() async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         for number in 0..<20 { _ = try await client.put("key\(number)", "value") }
         await client.connection.close()
         // SIGKILL, so there is no clean shutdown.
@@ -53,17 +51,13 @@ struct StartupTests {
 
     @Test("the log names the allocator in use")
     func allocator() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         #expect(cluster.log(0).contains("allocator=\"jemalloc 5."))
     }
 
     @Test("a port in use is reported")
     func port() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let other = cluster.directory.appendingPathComponent("other").path
         let free = try Ports.free(1)[0]
         let result = try kvserver([
@@ -77,9 +71,7 @@ struct StartupTests {
 
     @Test("a first start that fails on a port in use writes no identity")
     func portOfAFirstStart() async throws {
-        let other = try ProcessCluster(size: 1)
-        try other.startAll()
-        try await other.waitUntilServing()
+        let other = try await ProcessCluster.started(size: 1)
         let cluster = try ProcessCluster(size: 1)
         // Either the client port or the peer port is in use.
         for (clients, peers) in [
@@ -94,15 +86,12 @@ struct StartupTests {
             #expect(result.code == 1)
             #expect(result.errors.contains("a port is in use"), "\(result.errors)")
         }
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        try await cluster.startAllAndWait()
     }
 
     @Test("a data directory that another process uses is rejected")
     func lock() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let result = try kvserver(cluster.arguments(0))
         #expect(result.code == 1)
         #expect(result.errors.contains("another process uses the data directory"))
@@ -110,9 +99,7 @@ struct StartupTests {
 
     @Test("the data directory of another member of the same cluster is rejected")
     func exchangedDirectory() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         for position in 0..<3 { #expect(cluster.terminate(position) == 0) }
         var exchanged = cluster.arguments(1)
         exchanged[3] = cluster.dataDirectory(0)
@@ -137,7 +124,7 @@ struct StartupTests {
         try await cluster.waitUntilServing()
         #expect(cluster.log(0).contains("ignoring the bootstrap settings"))
         #expect(cluster.log(0).contains("names=--initial-cluster"))
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         #expect(try await client.all(prefix: "key").count == 20)
         #expect(cluster.terminate(0) == 0)
         // Unchanged bootstrap flags cause no warning.
@@ -184,7 +171,7 @@ struct StartupTests {
         #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == before)
         try cluster.start(0)
         try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         #expect(try await client.all(prefix: "key").count == 20)
     }
 

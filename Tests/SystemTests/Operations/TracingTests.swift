@@ -55,11 +55,10 @@ import Testing
             "OTEL_EXPORTER_OTLP_PROTOCOL": encoding, "OTEL_EXPORTER_OTLP_HEADERS": "x-key=1",
             "OTEL_TRACES_SAMPLER": "parentbased_always_off", "OTEL_BSP_SCHEDULE_DELAY": "100",
         ]
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        try await cluster.startAllAndWait()
         try Self.put(cluster.clientPorts[0], parent: "00")
         try Self.put(cluster.clientPorts[0], parent: "01")
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         _ = try await client.put("untraced", "v")
         await client.connection.close()
         try await eventually("spans arrive") { Self.objects(collector.output).count >= 6 }
@@ -103,8 +102,7 @@ import Testing
             "OTEL_BSP_SCHEDULE_DELAY": "50",
         ]
         func call() async throws {
-            try cluster.startAll()
-            try await cluster.waitUntilServing()
+            try await cluster.startAllAndWait()
             try Self.put(cluster.clientPorts[0], parent: "01")
         }
         // Nothing is sent to a collector whose certificate cannot be verified.
@@ -134,9 +132,8 @@ import Testing
             "OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:\(port)",
             "OTEL_BSP_SCHEDULE_DELAY": "50", "OTEL_BSP_MAX_QUEUE_SIZE": "20",
         ]
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        try await cluster.startAllAndWait()
+        let client = try await cluster.connect()
         for number in 0..<100 { _ = try await client.put("k\(number)", "v") }
         await client.connection.close()
         let metrics = try run(
@@ -154,10 +151,9 @@ import Testing
 
     @Test("the log line of a slow request has its client, key, latency and slowest step")
     func slowCall() async throws {
-        let cluster = try ProcessCluster(size: 3, extraArguments: ["--log-format=json"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(
+            size: 3, extraArguments: ["--log-format=json"])
+        let client = try await cluster.connect()
         _ = try await client.put("quick", "v")
         let others = try [1, 2].map { try cluster.processIdentifier($0) }
         for other in others { kill(other, SIGSTOP) }
@@ -184,10 +180,9 @@ import Testing
     }
 
     @Test("the log line of a failed request has the error") func failedCall() async throws {
-        let cluster = try ProcessCluster(size: 1, extraArguments: ["--log-format=json"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: ["--log-format=json"])
+        let client = try await cluster.connect()
         _ = try? await client.call(.leaseRevoke, [0x08, 0x1f])
         await client.connection.close()
         func failed() -> [String: Any]? {

@@ -4,12 +4,7 @@ import Testing
 
 @Suite("A client cannot harm the member", .serialized)
 struct LimitedUserTests {
-    private func started(_ flags: String...) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 1, extraArguments: ["--bcrypt-cost=4"] + flags)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
+    private static let cheapHashes = "--bcrypt-cost=4"
 
     /// Enables authentication, adds a user with these prefix permissions, and returns its token.
     private func addUser(_ cluster: ProcessCluster, _ grants: [(String, String)]) throws -> String {
@@ -41,7 +36,8 @@ struct LimitedUserTests {
     @Test("a read-only user cannot set a last will and can grant only a few leases", .needs(.curl))
     func quota() async throws {
         // One percent of this quota holds 15 leases.
-        let cluster = try await started("--quota-backend-bytes=100000")
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: [Self.cheapHashes, "--quota-backend-bytes=100000"])
         let token = try addUser(cluster, [("read", "app/")])
         let grants = try (1...20).map {
             try post(cluster, "lease/grant", #"{"ID":\#($0),"TTL":1000}"#, token: token)
@@ -59,7 +55,8 @@ struct LimitedUserTests {
 
     @Test("every kind of request is limited by --max-request-bytes", .needs(.curl))
     func requestSize() async throws {
-        let cluster = try await started("--max-request-bytes=2000")
+        let cluster = try await ProcessCluster.started(
+            size: 1, extraArguments: [Self.cheapHashes, "--max-request-bytes=2000"])
         let (text, small) = (String(repeating: "x", count: 2_100), base64("a"))
         let large = base64(text)
         for (path, body) in [
@@ -83,7 +80,7 @@ struct LimitedUserTests {
         "a lock or election whose prefix covers hidden staged values is denied", .needs(.curl),
         arguments: ["martlet/rollouts/values/app/turn", "martlet/rollouts/values", "martlet"])
     func hiddenQueue(name: String) async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: [Self.cheapHashes])
         let staged = "martlet/rollouts/values/app/turn/1"
         try #require(try cluster.control("put", staged, "holder").code == 0)
         let token = try addUser(cluster, [("write", "app/"), ("readwrite", "martlet/")])
@@ -99,9 +96,9 @@ struct LimitedUserTests {
         "a key cannot forge a log line, and a rejected value is not logged",
         arguments: [0, 200_000])
     func log(padding: Int) async throws {
-        let cluster = try await started()
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: [Self.cheapHashes])
         try #require(try cluster.control("rules", "set", "app/", "yaml").code == 0)
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         // A large value is validated on another thread.
         let value = "password: *opensesame\n#" + String(repeating: "x", count: padding)
         let error = await #expect(throws: (any Error).self) {

@@ -9,9 +9,7 @@ struct PasswordFieldTests {
 
     @Test("decide which password logs in, and empty passwords are reported to root")
     func combinations() async throws {
-        let cluster = try ProcessCluster(size: 1, extraArguments: ["--bcrypt-cost=4"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1, extraArguments: ["--bcrypt-cost=4"])
         let client = try await GatewayClient.connect(port: cluster.clientPorts[0])
         func call(_ path: String, _ fields: [String: String] = [:]) async throws -> Int {
             let body = String(decoding: try JSONEncoder().encode(fields), as: UTF8.self)

@@ -138,9 +138,7 @@ struct TLSClusterTests {
         "a cluster migrates from plaintext to TLS member by member without downtime",
         .needs(.curl, .openssl))
     func migration() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let load = AcknowledgedLoad()
         await load.start(on: cluster.clientPorts)
         try await load.wait(for: 50)
@@ -173,7 +171,7 @@ struct TLSClusterTests {
         let acknowledged = await load.stop()
         // Each leader transfers leadership before it stops. An election would take over a second.
         #expect(gap < .seconds(1), "nothing was acknowledged for \(gap)")
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         let found = try await client.all(prefix: "load/")
         #expect(acknowledged.allSatisfy { found[$0.key] == $0.value })
         await client.connection.close()

@@ -64,10 +64,8 @@ struct WebUITests {
     }
 
     private static func startedCluster(size: Int = 3) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: size, extraArguments: ["--zone=east-1", "--leader-priority=0"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
         try await eventually("cluster version 6, which a purge needs", limit: .seconds(60)) {
             try cluster.control("history", "purge", "nothing").code == 0
         }

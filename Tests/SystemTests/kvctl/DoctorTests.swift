@@ -19,25 +19,6 @@ struct DoctorTests {
         return URL(fileURLWithPath: path)
     }()
 
-    private func cluster(
-        _ size: Int, _ arguments: [String] = [], launcher: [String] = [],
-        environment: [String: String] = [:]
-    ) async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(
-            size: size, in: Self.folder, extraArguments: arguments, launcher: launcher)
-        cluster.environment = environment
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
-
-    private func kvctl(
-        _ cluster: ProcessCluster, _ arguments: String...
-    ) throws -> (output: String, errors: String, code: Int32) {
-        try run(
-            ProcessCluster.program("kvctl").path, ["--endpoints", cluster.endpoints] + arguments)
-    }
-
     /// The reported faults, each with the remedy lines below it.
     private func faults(_ output: String) -> [String] {
         var faults: [String] = []
@@ -59,7 +40,7 @@ struct DoctorTests {
     private func fault(_ check: String, of cluster: ProcessCluster) async throws -> String {
         var last = (output: "", errors: "", code: Int32(0))
         try await eventually("\(check): \(last)", limit: .seconds(40)) {
-            last = try kvctl(cluster, "doctor")
+            last = try cluster.control("doctor")
             let faults = faults(last.output)
             return last.code == 1 && faults.count == 1 && faults[0].contains("  \(check) ")
         }
@@ -77,14 +58,14 @@ struct DoctorTests {
         #expect(watch.isRunning)
         try await repair()
         #expect(try await watch.exitCode(limit: .seconds(60)) == 0, "\(watch.output)")
-        let now = try kvctl(cluster, "doctor")
+        let now = try cluster.control("doctor")
         #expect(now.code == 0 && faults(now.output).isEmpty, "\(now)")
     }
 
     @Test("finds a stopped member, a hung member, a lost quorum and an unreachable cluster")
     func members() async throws {
-        let cluster = try await cluster(3)
-        let well = try kvctl(cluster, "doctor")
+        let cluster = try await ProcessCluster.started(size: 3, in: Self.folder)
+        let well = try cluster.control("doctor")
         #expect(well.code == 0, "\(well)")
         #expect(!well.output.contains("unknown"), "\(well.output)")
 
@@ -100,13 +81,13 @@ struct DoctorTests {
 
         for position in [0, 1] { cluster.kill9(position) }
         try await eventually("the survivor reports the lost quorum") {
-            let found = try kvctl(cluster, "doctor")
+            let found = try cluster.control("doctor")
             return found.code == 1
                 && found.output.contains("1 of 3 voters respond, but the quorum is 2")
         }
         let started = ContinuousClock.now
         cluster.kill9(2)
-        let nobody = try kvctl(cluster, "doctor")
+        let nobody = try cluster.control("doctor")
         #expect(nobody.code == 1 && nobody.output.contains("no endpoint responds"), "\(nobody)")
         #expect(ContinuousClock.now - started < .seconds(10))
         try await expectWell(cluster) { try cluster.startAll() }
@@ -114,7 +95,7 @@ struct DoctorTests {
 
     @Test("finds a member that does not listen on its advertised peer port")
     func peerPort() async throws {
-        let cluster = try await cluster(3)
+        let cluster = try await ProcessCluster.started(size: 3, in: Self.folder)
         #expect(cluster.terminate(2) == 0)
         var arguments = cluster.arguments(2)
         let flag = try #require(arguments.firstIndex(of: "--listen-peer-urls"))
@@ -122,7 +103,7 @@ struct DoctorTests {
         arguments += ["--initial-advertise-peer-urls", "http://127.0.0.1:\(cluster.peerPorts[2])"]
         try cluster.start(2, arguments)
         try await eventually("\(cluster.log(2))") {
-            let found = try kvctl(cluster, "doctor")
+            let found = try cluster.control("doctor")
             return found.code == 1
                 && faults(found.output).contains { $0.contains("n2: its peers cannot reach it") }
         }
@@ -134,30 +115,32 @@ struct DoctorTests {
 
     @Test("finds a quota that is full of live keys, and a manually raised alarm")
     func space() async throws {
-        let cluster = try await cluster(1, ["--quota-backend-bytes", "1000000"])
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let cluster = try await ProcessCluster.started(
+            size: 1, in: Self.folder, extraArguments: ["--quota-backend-bytes", "1000000"])
+        let client = try await cluster.connect()
         for number in 0..<9 {
             _ = try await client.put("logs/\(number)", bytes: [UInt8](repeating: 7, count: 100_000))
         }
         #expect(try await fault("space", of: cluster).contains("kvctl space"))
         try await expectWell(cluster) {
-            let advice = try kvctl(cluster, "space").output
+            let advice = try cluster.control("space").output
             #expect(advice.contains("kvctl del --prefix logs/"), "\(advice)")
-            let deletion = try kvctl(cluster, "del", "--prefix", "logs/")
+            let deletion = try cluster.control("del", "--prefix", "logs/")
             #expect(deletion.output == "9\n")
         }
 
         let alarm = AlarmRequest(action: .activate, member: 0, kind: .noSpace)
         _ = try await client.call(.alarm, alarm.encode())
         #expect(try await fault("alarms", of: cluster).contains("kvctl alarm disarm"))
-        try await expectWell(cluster) { _ = try kvctl(cluster, "alarm", "disarm") }
+        try await expectWell(cluster) { _ = try cluster.control("alarm", "disarm") }
         await client.connection.close()
     }
 
     @Test("finds a member that is close to its open file limit")
     func files() async throws {
-        let cluster = try await cluster(
-            1, launcher: ["/bin/sh", "-c", "ulimit -n 200; exec \"$0\" \"$@\""])
+        let cluster = try await ProcessCluster.started(
+            size: 1, in: Self.folder,
+            launcher: ["/bin/sh", "-c", "ulimit -n 200; exec \"$0\" \"$@\""])
         var idle: [RawClient] = []
         for _ in 0..<115 { idle.append(try await .connect(port: cluster.clientPorts[0])) }
         #expect(try await fault("files", of: cluster).contains("LimitNOFILE=800"))
@@ -230,7 +213,7 @@ struct DoctorTests {
         ]
         try cluster.start(2)
         try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         func write() async throws {
             for number in 0..<20 { _ = try await client.put("key", "\(number)") }
         }
@@ -270,8 +253,7 @@ struct DoctorTests {
             cluster.kill9(0)
             _ = try? run("umount", ["--lazy", directory])
         }
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        try await cluster.startAllAndWait()
         #expect(try await fault("disks", of: cluster).contains(directory))
         try await expectWell(cluster) { try mount("remount,size=600m") }
     }
@@ -328,13 +310,14 @@ struct DoctorTests {
         "doctor, endpoint status and the metrics show the release and the cluster version",
         .needs(.curl))
     func release() async throws {
-        let cluster = try await cluster(1)
+        let cluster = try await ProcessCluster.started(size: 1, in: Self.folder)
         let version = ClusterVersionRecord.newestVersion
         let line = #/all members run release 0\.4\.0.*; the cluster version is (\d+)/#
         try await eventually("the cluster version is raised") {
-            try kvctl(cluster, "doctor").output.firstMatch(of: line).map { UInt32($0.1) } == version
+            try cluster.control("doctor").output.firstMatch(of: line).map { UInt32($0.1) }
+                == version
         }
-        let status = try kvctl(cluster, "endpoint", "status", "-w", "json").output
+        let status = try cluster.control("endpoint", "status", "-w", "json").output
         #expect(status.contains(#""martletVersion":"0.4.0""#), "\(status)")
         #expect(status.contains(#""clusterVersion":\#(version)"#), "\(status)")
         let metrics = try ProcessCluster.probe(cluster.clientPorts[0], "/metrics").body
@@ -344,13 +327,13 @@ struct DoctorTests {
 
     @Test("has JSON and table output, and finds an endpoint outside the cluster")
     func formats() async throws {
-        let cluster = try await cluster(1)
-        let json = try kvctl(cluster, "doctor", "-w", "json")
+        let cluster = try await ProcessCluster.started(size: 1, in: Self.folder)
+        let json = try cluster.control("doctor", "-w", "json")
         let response = try #require(
             try JSONSerialization.jsonObject(with: Data(json.output.utf8)) as? [String: Any])
         #expect(response["healthy"] as? Bool == true)
         #expect((response["findings"] as? [Any])?.count == 12)
-        #expect(try kvctl(cluster, "doctor", "-w", "table").output.contains("| quorum"))
+        #expect(try cluster.control("doctor", "-w", "table").output.contains("| quorum"))
         // An endpoint on which nothing listens.
         let port = try Ports.free(1)[0]
         let stray = try run(

@@ -7,10 +7,8 @@ struct KvctlImportTests {
     @Test("the summary counts only the keys that were written")
     func summary() async throws {
         // One of the files exceeds this request limit.
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1, extraArguments: ["--max-request-bytes", "100000"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
         let folder = cluster.directory.appendingPathComponent("files")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         func write(_ name: String, _ byteCount: Int) throws {

@@ -6,13 +6,6 @@ import Testing
 /// `kvctl lease …` against a real member.
 @Suite("kvctl lease", .serialized)
 struct KvctlLeaseTests {
-    private func lone() async throws -> (cluster: ProcessCluster, client: RawClient) {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
-    }
-
     private func hold(
         _ cluster: ProcessCluster, ttl: Int = 2, _ command: String
     ) throws -> BackgroundCommand {
@@ -37,7 +30,8 @@ struct KvctlLeaseTests {
 
     @Test("keys outlive the TTL while the command runs, and are deleted when it exits")
     func life() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let marker = cluster.directory.appendingPathComponent("end").path
         let holder = try hold(
             cluster, "while ! test -e \(marker); do sleep 0.05; done; exit 7")
@@ -67,7 +61,7 @@ struct KvctlLeaseTests {
         // Without a quorum, the member accepts the request but cannot grant a lease.
         try cluster.start(0)
         try await eventually("the member listens") {
-            (try? await RawClient.connect(port: cluster.clientPorts[0])) != nil
+            (try? await cluster.connect()) != nil
         }
         let marker = cluster.directory.appendingPathComponent("started").path
         let holder = try hold(cluster, "touch \(marker)")
@@ -84,7 +78,8 @@ struct KvctlLeaseTests {
 
     @Test("a lost lease is replaced, and its keys are written again")
     func lost() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let holder = try hold(cluster, "exec sleep 60")
         try await eventually("\(holder.errors)") { try await client.count(prefix: "svc/") == 2 }
         let first = try lease(cluster)
@@ -100,7 +95,8 @@ struct KvctlLeaseTests {
 
     @Test("keys stay registered after an outage of the server")
     func restart() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let holder = try hold(cluster, "exec sleep 60")
         try await eventually("\(holder.errors)") { try await client.count(prefix: "svc/") == 2 }
         await client.connection.close()
@@ -108,7 +104,7 @@ struct KvctlLeaseTests {
         try await eventually("\(holder.errors)") { holder.errors.contains("retrying the renewal") }
         try cluster.start(0)
         try await cluster.waitUntilServing()
-        let again = try await RawClient.connect(port: cluster.clientPorts[0])
+        let again = try await cluster.connect()
         // Whether the lease survived or was replaced, the keys must stay from now on.
         try await eventually("\(holder.errors)") {
             holder.errors.components(separatedBy: "is active, TTL").count >= 3
@@ -125,7 +121,8 @@ struct KvctlLeaseTests {
 
     @Test("keep-alive renews until the lease is revoked, then exits with code 1")
     func keepAlive() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let granted = try kvctl(cluster, "lease", "grant", "2")
         let lease = String(granted.split(separator: " ")[1])
         let keeper = try BackgroundCommand(

@@ -7,13 +7,6 @@ import Testing
 /// `kvctl lock`, `kvctl elect`, and the `KVClient` functions behind them.
 @Suite("Locks in kvctl and KVClient", .serialized)
 struct KvctlLockTests {
-    private func started(size: Int = 1) async throws -> (ProcessCluster, RawClient) {
-        let cluster = try ProcessCluster(size: size)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
-    }
-
     private func kvctl(
         _ cluster: ProcessCluster, _ arguments: String...
     ) throws -> BackgroundCommand {
@@ -22,13 +15,10 @@ struct KvctlLockTests {
             in: cluster.directory)
     }
 
-    private func client(_ cluster: ProcessCluster) throws -> KVClient {
-        KVClient(KVClientConfiguration(endpoints: try Endpoint.list(cluster.endpoints)))
-    }
-
     @Test("commands run one at a time, and kvctl returns their exit code")
     func oneAtATime() async throws {
-        let (cluster, store) = try await started(size: 3)
+        let cluster = try await ProcessCluster.started(size: 3)
+        let store = try await cluster.connect()
         let log = cluster.directory.appendingPathComponent("log").path
         // Overlapping commands would write two consecutive `begin` lines.
         let script = "echo begin $ETCD_LOCK_REV >> \(log); sleep 0.1; echo end >> \(log); exit 7"
@@ -50,7 +40,8 @@ struct KvctlLockTests {
 
     @Test("without a command, kvctl prints the key and holds the lock until a signal")
     func untilSignal() async throws {
-        let (cluster, store) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let store = try await cluster.connect()
         let holder = try kvctl(cluster, "lock", "job")
         try await eventually("\(holder.errors)") { holder.output.hasSuffix("\n\n") }
         let key = String(holder.output.dropLast(2))
@@ -71,7 +62,8 @@ struct KvctlLockTests {
 
     @Test("a command whose lock is lost receives SIGTERM")
     func lost() async throws {
-        let (cluster, store) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let store = try await cluster.connect()
         let told = cluster.directory.appendingPathComponent("told").path
         let script = "trap 'touch \(told); exit' TERM; while true; do sleep 0.05; done"
         let holder = try kvctl(cluster, "lock", "--ttl", "2", "job", "--", "sh", "-c", script)
@@ -88,7 +80,8 @@ struct KvctlLockTests {
         "a revocation or deletion is reported before the next renewal, and a stubborn command is killed",
         arguments: [true, false])
     func lostAndKilled(isRevoked: Bool) async throws {
-        let (cluster, store) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let store = try await cluster.connect()
         let script = "trap '' TERM; sleep 600 & echo $!; wait"
         let holder = try kvctl(
             cluster, "lock", "--ttl", "600", "--grace", "1s", "job", "--", "sh", "-c", script)
@@ -107,7 +100,8 @@ struct KvctlLockTests {
 
     @Test("--timeout acquires a free lock, and otherwise exits with 4 and leaves the queue")
     func timeout() async throws {
-        let (cluster, store) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let store = try await cluster.connect()
         let holder = try kvctl(cluster, "lock", "job", "--timeout", "0")
         try await eventually("\(holder.errors)") { holder.output.hasSuffix("\n\n") }
         for timeout in ["0", "300ms"] {
@@ -129,7 +123,8 @@ struct KvctlLockTests {
 
     @Test("elect --listen prints each successive leader")
     func election() async throws {
-        let (cluster, store) = try await started()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let store = try await cluster.connect()
         let listener = try kvctl(cluster, "elect", "boss", "--listen")
         let first = try kvctl(cluster, "elect", "boss", "ann")
         try await eventually("the first leads") { first.output.hasSuffix("\nann\n") }
@@ -150,8 +145,8 @@ struct KvctlLockTests {
 
     @Test("a lock serializes the tasks of one program, also while a member is killed")
     func tasks() async throws {
-        let (cluster, _) = try await started(size: 3)
-        let client = try client(cluster)
+        let cluster = try await ProcessCluster.started(size: 3)
+        let client = try cluster.makeClient()
         let key = Array("counter".utf8)
         try await client.put(key, Array("0".utf8))
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -192,8 +187,9 @@ struct KvctlLockTests {
 
     @Test("losing a lock cancels the work that it protects")
     func holdLost() async throws {
-        let (cluster, store) = try await started()
-        let client = try client(cluster)
+        let cluster = try await ProcessCluster.started(size: 1)
+        let store = try await cluster.connect()
+        let client = try cluster.makeClient()
         do {
             try await client.withLock(Array("job".utf8), ttlSeconds: 2) { hold in
                 var request = LeaseRevokeRequest()

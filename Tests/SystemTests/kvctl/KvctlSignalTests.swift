@@ -116,7 +116,7 @@ struct KvctlSignalTests {
         try FileManager.default.removeItem(atPath: cluster.dataDirectory(0))
         try cluster.start(0)
         try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         _ = try await client.put("cfg/a", "new")
         try await eventually("\(runner.errors)") { text(harness.path("runs")).contains("new") }
         try await eventually("\(viewer.errors)") { viewer.output.contains("cfg/a\nnew\n") }

@@ -66,11 +66,9 @@ struct KvctlSpaceTests {
 
     @Test("a nearly full quota is reported with the commands that free the most space")
     func advice() async throws {
-        let cluster = try ProcessCluster(
+        let cluster = try await ProcessCluster.started(
             size: 1, extraArguments: ["--quota-backend-bytes", "1000000"])
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        let client = try await RawClient.connect(port: cluster.clientPorts[0])
+        let client = try await cluster.connect()
         func space(_ format: String) throws -> String {
             try run(
                 ProcessCluster.program("kvctl").path,

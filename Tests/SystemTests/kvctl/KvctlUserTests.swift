@@ -7,13 +7,6 @@ import Testing
 struct KvctlUserTests {
     private typealias Result = (output: String, errors: String, code: Int32)
 
-    private func cluster() async throws -> ProcessCluster {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return cluster
-    }
-
     private func etcdctl(_ cluster: ProcessCluster, _ arguments: [String]) throws -> Result {
         try run(
             "etcdctl", ["--endpoints", cluster.endpoints] + arguments,
@@ -31,7 +24,7 @@ struct KvctlUserTests {
 
     @Test("each command prints what etcdctl prints", .needs(.etcdctl))
     func output() async throws {
-        let cluster = try await cluster()
+        let cluster = try await ProcessCluster.started(size: 1)
         // Each program runs the same commands on its own user and role.
         for command in [
             "user add NAME:secret", "role add NAME",
@@ -75,7 +68,7 @@ struct KvctlUserTests {
 
     @Test("credentials are accepted in every form that etcdctl accepts")
     func logIn() async throws {
-        let cluster = try await cluster()
+        let cluster = try await ProcessCluster.started(size: 1)
         #expect(try kvctl(cluster, ["user", "add", "root"], input: "se:cret\n").code == 0)
         #expect(try kvctl(cluster, ["auth", "enable"]).output == "Authentication Enabled\n")
         let put = ["put", "a", "1"]
@@ -105,7 +98,7 @@ struct KvctlUserTests {
 
     @Test("a password is prompted for at the terminal without echo", .needs(.python3))
     func terminal() async throws {
-        let cluster = try await cluster()
+        let cluster = try await ProcessCluster.started(size: 1)
         let result = try run(
             "python3",
             [
@@ -117,7 +110,7 @@ struct KvctlUserTests {
 
     @Test("doctor passes as root when authentication is enabled")
     func doctor() async throws {
-        let cluster = try await cluster()
+        let cluster = try await ProcessCluster.started(size: 1)
         #expect(try kvctl(cluster, ["user", "add", "root:secret"]).code == 0)
         #expect(try kvctl(cluster, ["auth", "enable"]).code == 0)
         let result = try kvctl(cluster, ["doctor", "--user", "root:secret"])

@@ -6,13 +6,6 @@ import Testing
 /// `kvctl watch … -- COMMAND` against real members.
 @Suite("Commands that kvctl runs on changes", .serialized)
 struct KvctlWatchTests {
-    private func lone() async throws -> (cluster: ProcessCluster, client: RawClient) {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
-        return (cluster, try await RawClient.connect(port: cluster.clientPorts[0]))
-    }
-
     /// Watches `cfg/` with a shell script as the command. `$LOG` names the script's output file.
     private func watch(
         _ cluster: ProcessCluster, _ options: [String] = [], script: String
@@ -38,7 +31,8 @@ struct KvctlWatchTests {
     @Test(
         "the command receives the current state and then each revision, on stdin and in variables")
     func runs() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         _ = try await client.put("cfg/a", "1")
         let second = try await client.put("cfg/b", "two\nlines")
         let watch = try watch(
@@ -77,7 +71,8 @@ struct KvctlWatchTests {
 
     @Test("with --no-initial, the command runs once per revision, in order and without overlap")
     func oneAtATime() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let before = try await client.put("cfg/a", "0")
         let watch = try watch(
             cluster, ["--no-initial"],
@@ -104,7 +99,8 @@ struct KvctlWatchTests {
 
     @Test("--debounce merges a burst of changes into one run")
     func debounce() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let watch = try watch(
             cluster, ["--debounce", "700ms"],
             script: #"echo "$ETCD_WATCH_REVISION $(wc -l)" >> "$LOG""#)
@@ -117,7 +113,8 @@ struct KvctlWatchTests {
 
     @Test("a failed run is reported, and its events are delivered again with the next change")
     func retry() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let watch = try watch(
             cluster, ["--no-initial"],
             script: #"echo "$(wc -l)" >> "$LOG"; test -e "$LOG.good" || exit 7"#)
@@ -145,14 +142,15 @@ struct KvctlWatchTests {
 
     @Test("--on-error stop exits with the command's exit code")
     func stop() async throws {
-        let (cluster, _) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let watch = try watch(cluster, ["--on-error", "stop"], script: "exit 9")
         #expect(try await watch.exitCode() == 9)
     }
 
     @Test("no event is lost or duplicated when the server is killed and restarted")
     func reconnect() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let first = try await client.put("cfg/a", "1")
         let watch = try watch(cluster, script: Self.note)
         try await eventually("\(watch.errors)") { !lines(cluster).isEmpty }
@@ -163,7 +161,7 @@ struct KvctlWatchTests {
         try await eventually("\(watch.errors)") { watch.errors.contains("retrying") }
         try cluster.start(0)
         try await cluster.waitUntilServing()
-        let again = try await RawClient.connect(port: cluster.clientPorts[0])
+        let again = try await cluster.connect()
         let third = try await again.put("cfg/a", "3")
         try await eventually("\(watch.errors)") { lines(cluster).count >= 3 }
         #expect(watch.errors.contains("the watch resumed at"))
@@ -174,12 +172,10 @@ struct KvctlWatchTests {
 
     @Test("the watch fails over to another member when its own is killed")
     func failover() async throws {
-        let cluster = try ProcessCluster(size: 3)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 3)
         let watch = try watch(cluster, script: Self.note)
         try await eventually("\(watch.errors)") { lines(cluster).count == 1 }
-        let client = try await RawClient.connect(port: cluster.clientPorts[2])
+        let client = try await cluster.connect(2)
         let before = try await client.put("cfg/a", "1")
         try await eventually("\(watch.errors)") { lines(cluster).last == "\(before)" }
         // The watch started on the first endpoint.
@@ -196,7 +192,8 @@ struct KvctlWatchTests {
 
     @Test("reads the state again when the history it needs is compacted")
     func compaction() async throws {
-        let (cluster, client) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
+        let client = try await cluster.connect()
         let watch = try watch(cluster, ["--debounce", "50ms"], script: Self.note)
         try await eventually("\(watch.errors)") { lines(cluster).count == 1 }
         // 1. Stop kvctl, and write more than the connection can buffer.
@@ -253,7 +250,7 @@ struct KvctlWatchTests {
 
     @Test("SIGTERM stops the running command and then the watch")
     func termination() async throws {
-        let (cluster, _) = try await lone()
+        let cluster = try await ProcessCluster.started(size: 1)
         let watch = try watch(
             cluster,
             script: """

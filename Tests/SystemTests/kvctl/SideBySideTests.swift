@@ -13,9 +13,7 @@ struct SideBySideTests {
     private let cluster: ProcessCluster
 
     init() async throws {
-        cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        cluster = try await ProcessCluster.started(size: 1)
     }
 
     @discardableResult

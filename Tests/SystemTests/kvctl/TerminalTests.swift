@@ -6,9 +6,7 @@ import Testing
 struct TerminalTests {
     @Test("Ctrl-C reaches a command once and stops watches and leases, and txn -i and edit work")
     func terminal() async throws {
-        let cluster = try ProcessCluster(size: 1)
-        try cluster.startAll()
-        try await cluster.waitUntilServing()
+        let cluster = try await ProcessCluster.started(size: 1)
         let result = try run(
             "python3",
             [
