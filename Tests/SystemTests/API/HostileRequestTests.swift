@@ -135,7 +135,9 @@ struct HostileRequestTests {
         }
     }
 
-    @Test("floods within the limits are served, and larger ones close only their own connection")
+    @Test(
+        "floods within the limits are served, and larger ones close only their own connection",
+        .alone)
     func floods() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let port = cluster.clientPorts[0]

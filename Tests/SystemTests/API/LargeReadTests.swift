@@ -47,7 +47,7 @@ struct LargeReadTests {
 
     @Test(
         "a range of 300,000 keys is exact, uses little memory and does not delay puts",
-        .needs(.curl))
+        .needs(.curl), .alone)
     func whole() async throws {
         let cluster = try await Self.loaded(size: 1, keys: Self.keys)
         let client = try await cluster.connect()

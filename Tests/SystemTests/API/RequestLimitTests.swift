@@ -45,7 +45,8 @@ struct RequestLimitTests {
         }
     }
 
-    @Test("a connection over its rate limit is rejected without affecting other connections")
+    @Test(
+        "a connection over its rate limit is rejected without affecting other connections", .alone)
     func connections() async throws {
         let cluster = try await ProcessCluster.started(
             size: 1, extraArguments: ["--connection-rate-limit", "20"])
@@ -96,7 +97,9 @@ struct RequestLimitTests {
         #expect(served >= 20)
     }
 
-    @Test("an overloaded cluster responds to health probes and keeps its leader", .needs(.curl))
+    @Test(
+        "an overloaded cluster responds to health probes and keeps its leader", .needs(.curl),
+        .alone)
     func overload() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         let term = try await cluster.connect().status().raftTerm

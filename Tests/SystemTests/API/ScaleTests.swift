@@ -115,7 +115,7 @@ struct ScaleTests {
 
     @Test(
         "10,000 leases expire on time with their keys while renewals and puts continue",
-        .needs(.curl))
+        .needs(.curl), .alone)
     func leases() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         var clients: [RawClient] = []

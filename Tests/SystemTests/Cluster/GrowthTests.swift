@@ -42,8 +42,8 @@ final class GrowthTests {
     }
 
     @Test(
-        "a cluster grows from one member to five, replaces members and shrinks to three without losing a write"
-    )
+        "a cluster grows from one member to five, replaces members and shrinks to three without losing a write",
+        .alone)
     func growth() async throws {
         let port = try Ports.consecutive(50).lowerBound
         let ports = (0..<5).map { port + 10 * $0 }

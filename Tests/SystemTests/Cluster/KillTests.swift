@@ -116,7 +116,7 @@ struct KillTests {
         try await check(cluster, ledger)
     }
 
-    @Test("after the leader is killed, writes resume within an election timeout")
+    @Test("after the leader is killed, writes resume within an election timeout", .alone)
     func failover() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         let leader = try await cluster.leader()
@@ -138,7 +138,9 @@ struct KillTests {
             "the longest gap was \(gap); the survivor's log: \(cluster.log(survivor))")
     }
 
-    @Test("on SIGTERM the leader transfers leadership, finishes accepted requests and exits with 0")
+    @Test(
+        "on SIGTERM the leader transfers leadership, finishes accepted requests and exits with 0",
+        .alone)
     func terminate() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         let leader = try await cluster.leader()

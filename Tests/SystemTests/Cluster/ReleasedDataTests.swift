@@ -65,7 +65,7 @@ struct ReleasedDataTests {
 
     @Test(
         "three members' data directories open with all keys and leases", .needs(.xz),
-        arguments: ["00d0c9c"])
+        .alone, arguments: ["00d0c9c"])
     func three(version: String) async throws {
         // These peer ports are recorded in the membership.
         let cluster = try ProcessCluster(
@@ -151,9 +151,22 @@ extension ReleasedDataTests {
     }
 
     @Test(
-        "data directories open with their whole recorded state", .needs(.curl, .python3, .xz),
-        arguments: recordedVersions.map { ($0, "single") } + [("71f2882", "three")])
-    func wholeState(version: String, archive: String) async throws {
+        "a single member's data directory opens with its whole recorded state",
+        .needs(.curl, .python3, .xz),
+        arguments: recordedVersions)
+    func wholeState(version: String) async throws {
+        try await expectWholeState(version: version, archive: "single")
+    }
+
+    /// The members listen on their recorded peer ports.
+    @Test(
+        "three members' data directories open with their whole recorded state",
+        .needs(.curl, .python3, .xz), .alone)
+    func wholeStateOfThree() async throws {
+        try await expectWholeState(version: "71f2882", archive: "three")
+    }
+
+    private func expectWholeState(version: String, archive: String) async throws {
         let isSingle = archive == "single"
         let cluster = try ProcessCluster(
             size: isSingle ? 1 : 3, extraArguments: Self.flags,

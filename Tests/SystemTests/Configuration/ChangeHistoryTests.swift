@@ -54,7 +54,7 @@ struct ChangeHistoryTests {
         }
     }
 
-    @Test("a rollback to a time includes automatic changes")
+    @Test("a rollback to a time includes automatic changes", .alone)
     func times() async throws {
         let harness = try await KvctlHarness()
         let client = harness.client

@@ -32,6 +32,16 @@ final class ProcessCluster {
             .appendingPathComponent(name)
     }
 
+    /// The RAM disk, if it has this much space. A container's has only 64 MB by default.
+    static func ramDisk(freeBytes: UInt) -> URL? {
+        var numbers = statvfs()
+        let path = "/dev/shm"
+        guard statvfs(path, &numbers) == 0, numbers.f_bavail * numbers.f_frsize > freeBytes else {
+            return nil
+        }
+        return URL(fileURLWithPath: path)
+    }
+
     /// - Parameters:
     ///   - parent: Where to create the directory. Defaults to the system's temporary directory.
     ///   - peerPorts: The members' peer ports. Defaults to free ports.

@@ -119,8 +119,10 @@ struct InstallerTests {
         try await cluster.waitUntilServing()
     }
 
+    /// The check binds the default ports.
     @Test(
         "kvserver check finds mistakes in addresses",
+        .alone,
         arguments: [
             (
                 "--listen-client-urls=http://0.0.0.0:1 --advertise-client-urls=http://[::1]:1", 0,
@@ -137,7 +139,7 @@ struct InstallerTests {
         #expect(result.code == code && result.output.contains(text), "\(result)")
     }
 
-    @Test("a join request tolerates a round-trip time below the election timeout")
+    @Test("a join request tolerates a round-trip time below the election timeout", .alone)
     func slowInquiry() async throws {
         let response = PeerJoin.Response.bootstrapping(clusterID: 1, memberID: 2)
         let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)

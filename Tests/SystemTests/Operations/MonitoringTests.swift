@@ -157,10 +157,10 @@ struct MonitoringTests {
 
     // MARK: - Prometheus
 
-    /// Every query of the dashboard must return data, and no alert may fire.
+    /// Every query of the dashboard must return data, and no alert may fire, not even for latency.
     @Test(
         "Prometheus scrapes three members and has data for every dashboard query",
-        .needs(.curl, .prometheus))
+        .needs(.curl, .prometheus), .alone)
     func dashboard() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         let prometheus = try Prometheus(scraping: cluster, program: Self.program("prometheus"))

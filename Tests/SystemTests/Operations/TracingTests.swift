@@ -149,7 +149,7 @@ import Testing
         #expect(cluster.log(0).components(separatedBy: "cannot export spans").count == 2)
     }
 
-    @Test("the log line of a slow request has its client, key, latency and slowest step")
+    @Test("the log line of a slow request has its client, key, latency and slowest step", .alone)
     func slowCall() async throws {
         let cluster = try await ProcessCluster.started(
             size: 3, extraArguments: ["--log-format=json"])

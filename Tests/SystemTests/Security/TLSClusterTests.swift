@@ -136,7 +136,7 @@ struct TLSClusterTests {
 
     @Test(
         "a cluster migrates from plaintext to TLS member by member without downtime",
-        .needs(.curl, .openssl))
+        .needs(.curl, .openssl), .alone)
     func migration() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
         let load = AcknowledgedLoad()

@@ -194,7 +194,7 @@ struct UserTests {
                 "401"))
     }
 
-    @Test("a token stays valid while it is used, and expires when idle", .needs(.curl))
+    @Test("a token stays valid while it is used, and expires when idle", .needs(.curl), .alone)
     func expiry() async throws {
         let cluster = try await ProcessCluster.withUsers(
             size: 1, extraArguments: ["--auth-token-ttl", "1"])

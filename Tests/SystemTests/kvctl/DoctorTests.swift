@@ -4,21 +4,13 @@ import Foundation
 import KVCore
 import Testing
 
+/// Doctor checks disk latency, which must not depend on the machine's other load.
+private let ramDisk: URL? = ProcessCluster.ramDisk(freeBytes: 2 << 30)
+
 /// Injects real faults into real clusters. Doctor must find each one, and report a healthy cluster
 /// after its repair.
-@Suite("kvctl doctor", .serialized)
+@Suite("kvctl doctor", .serialized, .alone(if: ramDisk == nil))
 struct DoctorTests {
-    /// A RAM disk, if one is available. Doctor checks disk latency, which must not depend on the
-    /// machine's other load.
-    private static let folder: URL? = {
-        var numbers = statvfs()
-        let path = "/dev/shm"
-        guard statvfs(path, &numbers) == 0, numbers.f_bavail * numbers.f_frsize > 2 << 30 else {
-            return nil
-        }
-        return URL(fileURLWithPath: path)
-    }()
-
     /// The reported faults, each with the remedy lines below it.
     private func faults(_ output: String) -> [String] {
         var faults: [String] = []
@@ -64,7 +56,7 @@ struct DoctorTests {
 
     @Test("finds a stopped member, a hung member, a lost quorum and an unreachable cluster")
     func members() async throws {
-        let cluster = try await ProcessCluster.started(size: 3, in: Self.folder)
+        let cluster = try await ProcessCluster.started(size: 3, in: ramDisk)
         let well = try cluster.control("doctor")
         #expect(well.code == 0, "\(well)")
         #expect(!well.output.contains("unknown"), "\(well.output)")
@@ -95,7 +87,7 @@ struct DoctorTests {
 
     @Test("finds a member that does not listen on its advertised peer port")
     func peerPort() async throws {
-        let cluster = try await ProcessCluster.started(size: 3, in: Self.folder)
+        let cluster = try await ProcessCluster.started(size: 3, in: ramDisk)
         #expect(cluster.terminate(2) == 0)
         var arguments = cluster.arguments(2)
         let flag = try #require(arguments.firstIndex(of: "--listen-peer-urls"))
@@ -116,7 +108,7 @@ struct DoctorTests {
     @Test("finds a quota that is full of live keys, and a manually raised alarm")
     func space() async throws {
         let cluster = try await ProcessCluster.started(
-            size: 1, in: Self.folder, extraArguments: ["--quota-backend-bytes", "1000000"])
+            size: 1, in: ramDisk, extraArguments: ["--quota-backend-bytes", "1000000"])
         let client = try await cluster.connect()
         for number in 0..<9 {
             _ = try await client.put("logs/\(number)", bytes: [UInt8](repeating: 7, count: 100_000))
@@ -139,7 +131,7 @@ struct DoctorTests {
     @Test("finds a member that is close to its open file limit")
     func files() async throws {
         let cluster = try await ProcessCluster.started(
-            size: 1, in: Self.folder,
+            size: 1, in: ramDisk,
             launcher: ["/bin/sh", "-c", "ulimit -n 200; exec \"$0\" \"$@\""])
         var idle: [RawClient] = []
         for _ in 0..<115 { idle.append(try await .connect(port: cluster.clientPorts[0])) }
@@ -200,7 +192,7 @@ struct DoctorTests {
 
     @Test("finds a slow disk and a clock that is ahead", .needs(.cc))
     func machine() async throws {
-        let cluster = try ProcessCluster(size: 3, in: Self.folder)
+        let cluster = try ProcessCluster(size: 3, in: ramDisk)
         func path(_ name: String) -> String { cluster.directory.appendingPathComponent(name).path }
         try Self.library.write(toFile: path("faults.c"), atomically: true, encoding: .utf8)
         let compiled = try run(
@@ -240,7 +232,7 @@ struct DoctorTests {
         "finds a disk without space for the next log segments",
         .enabled(if: getuid() == 0, "mounting a small file system requires root"))
     func room() async throws {
-        let cluster = try ProcessCluster(size: 1, in: Self.folder)
+        let cluster = try ProcessCluster(size: 1, in: ramDisk)
         let directory = cluster.dataDirectory(0)
         try FileManager.default.createDirectory(
             atPath: directory, withIntermediateDirectories: true)
@@ -310,7 +302,7 @@ struct DoctorTests {
         "doctor, endpoint status and the metrics show the release and the cluster version",
         .needs(.curl))
     func release() async throws {
-        let cluster = try await ProcessCluster.started(size: 1, in: Self.folder)
+        let cluster = try await ProcessCluster.started(size: 1, in: ramDisk)
         let version = ClusterVersionRecord.newestVersion
         let line = #/all members run release 0\.4\.0.*; the cluster version is (\d+)/#
         try await eventually("the cluster version is raised") {
@@ -327,7 +319,7 @@ struct DoctorTests {
 
     @Test("has JSON and table output, and finds an endpoint outside the cluster")
     func formats() async throws {
-        let cluster = try await ProcessCluster.started(size: 1, in: Self.folder)
+        let cluster = try await ProcessCluster.started(size: 1, in: ramDisk)
         let json = try cluster.control("doctor", "-w", "json")
         let response = try #require(
             try JSONSerialization.jsonObject(with: Data(json.output.utf8)) as? [String: Any])

@@ -108,7 +108,8 @@ struct KvctlUserTests {
         #expect(result.output == "ok\n", "\(result.errors)")
     }
 
-    @Test("doctor passes as root when authentication is enabled")
+    /// Doctor checks the disk's latency.
+    @Test("doctor passes as root when authentication is enabled", .alone)
     func doctor() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         #expect(try kvctl(cluster, ["user", "add", "root:secret"]).code == 0)

@@ -97,7 +97,7 @@ struct KvctlWatchTests {
         #expect(revisions == Array(revisions[0]...last))
     }
 
-    @Test("--debounce merges a burst of changes into one run")
+    @Test("--debounce merges a burst of changes into one run", .alone)
     func debounce() async throws {
         let cluster = try await ProcessCluster.started(size: 1)
         let client = try await cluster.connect()
