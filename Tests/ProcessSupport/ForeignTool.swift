@@ -26,10 +26,10 @@ package enum ForeignTool: String, Sendable {
     }
 }
 
-/// Skips a test whose foreign programs are missing. With `MARTLET_TEST_TOOLS=install` it installs
-/// them instead, and fails the test if it cannot.
+/// Skips a test whose foreign programs are missing, or fails it if `CI` is set. With
+/// `MARTLET_TEST_TOOLS=install` it first tries to install them.
 package struct ToolRequirement: TestTrait, SuiteTrait {
-    private struct InstallationFailure: Error, CustomStringConvertible {
+    private struct MissingTool: Error, CustomStringConvertible {
         let description: String
     }
 
@@ -38,29 +38,38 @@ package struct ToolRequirement: TestTrait, SuiteTrait {
 
     private static let installs: Bool =
         ProcessInfo.processInfo.environment["MARTLET_TEST_TOOLS"] == "install"
+    private static let isCI: Bool = !(ProcessInfo.processInfo.environment["CI"] ?? "").isEmpty
     private static let results:
         Mutex<[ForeignTool: (output: String, errors: String, code: Int32)]> = Mutex([:])
 
     package func prepare(for test: Test) async throws {
         for tool in tools {
             let result = try Self.results.withLock { results in
-                let result =
-                    try results[tool]
-                    ?? run(
-                        Repository.url("Scripts/test-tools.sh").path,
-                        [Self.installs ? "install" : "check", tool.rawValue], limitSeconds: 1_200)
+                let result = try results[tool] ?? Self.provide(tool)
                 results[tool] = result
                 return result
             }
             guard result.code != 0 else { continue }
-            if Self.installs {
-                throw InstallationFailure(
-                    description: "cannot install \(tool): \(result.output)\(result.errors)")
-            }
-            try await ConditionTrait.disabled(
-                "needs \(tool); run Scripts/test-tools.sh install \(tool)"
-            ).prepare(for: test)
+            let advice: String =
+                Self.installs
+                ? "needs \(tool), which cannot be installed"
+                : "needs \(tool); run Scripts/test-tools.sh install \(tool)"
+            if Self.isCI { throw MissingTool(description: "\(advice)\n\(result.output)") }
+            let lastLine: Substring? = result.output.split(whereSeparator: \.isNewline).last
+            let reason: String = lastLine.map { "\(advice) (\($0))" } ?? advice
+            try await ConditionTrait.disabled(Comment(rawValue: reason)).prepare(for: test)
         }
+    }
+
+    /// Runs the script with both of its streams in `output`, so that their order is kept.
+    private static func provide(
+        _ tool: ForeignTool
+    ) throws -> (output: String, errors: String, code: Int32) {
+        let script: String = Repository.url("Scripts/test-tools.sh").path
+        let action: String = installs ? "install" : "check"
+        return try run(
+            "sh", ["-c", #"exec "$0" "$@" 2>&1"#, script, action, tool.rawValue],
+            limitSeconds: 1_200)
     }
 }
 

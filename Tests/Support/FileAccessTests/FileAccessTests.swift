@@ -1,5 +1,6 @@
 import FileAccess
 import Foundation
+import ProcessSupport
 import Settings
 import Testing
 
@@ -89,7 +90,7 @@ import Testing
 
     @Test(
         "another user's link leads only to that user's files",
-        .enabled(if: geteuid() == 0, "changing an owner requires root"))
+        .needs(.switchingUsers))
     func foreignLink() throws {
         let target = directory + "/target"
         try #require(symlink(target, path) == 0 && lchown(path, 65_534, 65_534) == 0)
@@ -108,7 +109,7 @@ import Testing
 
     @Test(
         "another user's link to a directory is not followed, however it is reached",
-        .enabled(if: geteuid() == 0, "changing an owner requires root"))
+        .needs(.switchingUsers))
     func foreignDirectoryLink() throws {
         let (target, link) = (directory + "/private", directory + "/foreign")
         try #require(mkdir(target, 0o700) == 0 && symlink("private", link) == 0)

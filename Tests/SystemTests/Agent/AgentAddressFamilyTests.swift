@@ -7,9 +7,7 @@ struct AgentAddressFamilyTests {
     @Test(
         "HTTP, DNS and the TCP proxy listen, and services get the machine's address",
         .needs(.ip, .python3),
-        .enabled(
-            if: (try? run("unshare", ["-rn", "ip", "link"]).code) == 0,
-            "needs user namespaces and ip"),
+        .needs(.networkNamespace),
         arguments: ["ipv4", "ipv6", "ipv4-loopback", "ipv6-loopback"])
     func listeners(network: String) throws {
         let programs = ["kvserver", "kvagent"].map { ProcessCluster.program($0).path }

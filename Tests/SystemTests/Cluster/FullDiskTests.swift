@@ -9,7 +9,7 @@ import Testing
 /// Members whose file system fills up and is freed again, without a restart.
 @Suite(
     "A full disk", .serialized,
-    .enabled(if: getuid() == 0, "mounting a small file system requires root"))
+    .needs(.mounting))
 struct FullDiskTests {
     /// A small file system for a member's data directory, with a file that can fill it.
     private final class SmallDisk {

@@ -77,7 +77,7 @@ final class GrowthTests {
 
     @Test(
         "cluster.sh --tls starts and grows a TLS cluster, and prints the client settings",
-        .needs(.curl, .etcdctl))
+        .needs(.curl, .etcdctl, .openssl))
     func secured() throws {
         let port = try Ports.consecutive(30).lowerBound
         try cluster(["up", "--tls", "--size", "2"], port: port)

@@ -22,6 +22,8 @@ private actor Ledger {
     }
 }
 
+private let ramDisk: URL? = ProcessCluster.ramDisk(freeBytes: 512 << 20)
+
 @Suite("Processes killed with SIGKILL", .serialized)
 struct KillTests {
     /// Puts numbered keys through one member until `isOver`. Each key is tried once.
@@ -88,12 +90,17 @@ struct KillTests {
         try await check(cluster, ledger)
     }
 
+    @Test("repeatedly killing all members at once loses no acknowledged write")
+    func allAtOnce() async throws { try await killAllAtOnce(in: nil) }
+
     /// On a disk, the log is written with kernel asynchronous I/O. tmpfs lacks that, so a thread
     /// writes it.
     @Test(
-        "repeatedly killing all members at once loses no acknowledged write",
-        arguments: [nil, URL(fileURLWithPath: "/dev/shm")])
-    func allAtOnce(parent: URL?) async throws {
+        "repeatedly killing all members on tmpfs loses no acknowledged write",
+        .enabled(if: ramDisk != nil, "needs 512 MB in /dev/shm"))
+    func allAtOnceOnTmpfs() async throws { try await killAllAtOnce(in: ramDisk) }
+
+    private func killAllAtOnce(in parent: URL?) async throws {
         let cluster = try await ProcessCluster.started(size: 3, in: parent)
         let ledger = Ledger()
         let end = ContinuousClock.now + .seconds(6)

@@ -9,12 +9,9 @@ import Testing
 
 @Suite("Containers and installers", .serialized)
 struct InstallerTests {
-    private static let hasNamespaces =
-        (try? run("unshare", ["-rn", "ip", "link", "set", "lo", "up"]).code) == 0
-
     @Test(
         "a member without flags serves on a host with one address family",
-        .needs(.ip), .enabled(if: hasNamespaces, "needs user namespaces"),
+        .needs(.ip), .needs(.networkNamespace),
         arguments: [
             "ip addr add 192.0.2.2/32 dev lo",
             "ip addr add 192.0.2.2/32 dev lo; ip -6 addr flush dev lo",

@@ -65,7 +65,7 @@ struct StartupCheckTests {
 
     @Test(
         "finds files that the server's user cannot open, and a restore by root creates none",
-        .enabled(if: getuid() == 0, "acting as another user requires root"))
+        .needs(.switchingUsers))
     func foreignFiles() throws {
         let cluster = try ProcessCluster(size: 1)
         let directory = cluster.dataDirectory(0)

@@ -25,7 +25,7 @@ struct TLSCompatibilityTests {
     @Test(
         "any reverse name of a peer's address may match its certificate",
         .needs(.curl, .ip, .openssl, .python3),
-        .enabled(if: (try? run("unshare", ["-rnm", "true"]).code) == 0, "needs user namespaces"))
+        .needs(.networkNamespace), .needs(.mountNamespace))
     func reverseNames() throws { try runTable("--reverse-dns") }
 
     @Test("reverse lookups use the zone of the address family")

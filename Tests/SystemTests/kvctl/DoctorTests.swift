@@ -230,7 +230,7 @@ struct DoctorTests {
 
     @Test(
         "finds a disk without space for the next log segments",
-        .enabled(if: getuid() == 0, "mounting a small file system requires root"))
+        .needs(.mounting))
     func room() async throws {
         let cluster = try ProcessCluster(size: 1, in: ramDisk)
         let directory = cluster.dataDirectory(0)
