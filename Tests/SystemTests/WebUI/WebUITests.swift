@@ -22,63 +22,72 @@ struct WebUITests {
     }
 
     @Test(
-        "users can read, search, edit and watch keys, and no concurrent change is lost",
-        .needs(.browser, .pythonClients))
-    func browser() async throws {
-        let cluster = try await Self.startedCluster()
-        try Self.expectOK([], cluster)
-    }
-
-    @Test(
         "destructive actions state their effects, and the editor marks errors",
         .needs(.browser, .pythonClients))
     func guidance() async throws {
-        let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
-        try Self.expectOK(
+        let cluster: ProcessCluster = try await webCluster(size: 1)
+        try expectOK(
             [
                 "reverts_the_narrowest_scope", "shows_what_a_lease_reverts",
                 "marks_the_line_of_an_error",
             ], cluster)
     }
 
-    @Test(
-        "a key's page manages the key, merges concurrent edits and offers only permitted actions",
-        .needs(.browser, .pythonClients))
-    func keyPage() async throws {
-        let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
-        try Self.expectOK([], cluster, script: "key_page.py")
-    }
-
     @Test("operators see services, drain them and set weights", .needs(.browser, .pythonClients))
     func services() async throws {
-        let cluster: ProcessCluster = try await Self.startedCluster(size: 1)
-        try Self.expectOK(["operates_services"], cluster)
+        let cluster: ProcessCluster = try await webCluster(size: 1)
+        try expectOK(["operates_services"], cluster)
     }
 
     @Test(
         "without a leader, the web UI shows that it is read-only", .needs(.browser, .pythonClients))
     func readOnly() async throws {
-        let cluster = try await Self.startedCluster()
+        let cluster = try await webCluster()
         for member in 1...2 { #expect(cluster.terminate(member) == 0) }
-        try Self.expectOK(["says_that_it_is_read_only"], cluster)
+        try expectOK(["says_that_it_is_read_only"], cluster)
     }
+}
 
-    private static func startedCluster(size: Int = 3) async throws -> ProcessCluster {
-        let cluster = try await ProcessCluster.started(
-            size: size, extraArguments: ["--zone=east-1", "--leader-priority=0"])
-        try await eventually("cluster version 6, which a purge needs", limit: .seconds(60)) {
-            try cluster.control("history", "purge", "nothing").code == 0
-        }
-        return cluster
-    }
+// The two longest tests have their own suites, because a suite runs in one process.
 
-    private static func expectOK(
-        _ behaviours: [String], _ cluster: ProcessCluster, script: String = "page.py"
-    ) throws {
-        let result = try run(
-            PythonScript.interpreter,
-            [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
-            limitSeconds: 600)
-        #expect(result.output == "ok\n", "\(result.errors)")
+@Suite("Browsing and editing in the web UI")
+struct WebUIBrowsingTests {
+    @Test(
+        "users can read, search, edit and watch keys, and no concurrent change is lost",
+        .needs(.browser, .pythonClients))
+    func browser() async throws {
+        let cluster = try await webCluster()
+        try expectOK([], cluster)
     }
+}
+
+@Suite("A key's page in the web UI")
+struct WebUIKeyPageTests {
+    @Test(
+        "a key's page manages the key, merges concurrent edits and offers only permitted actions",
+        .needs(.browser, .pythonClients))
+    func keyPage() async throws {
+        let cluster: ProcessCluster = try await webCluster(size: 1)
+        try expectOK([], cluster, script: "key_page.py")
+    }
+}
+
+/// A cluster with the zone and priority that the scripts expect. Cheap password hashes save time.
+private func webCluster(size: Int = 3) async throws -> ProcessCluster {
+    let cluster = try await ProcessCluster.started(
+        size: size, extraArguments: ["--zone=east-1", "--leader-priority=0", "--bcrypt-cost=4"])
+    try await eventually("cluster version 6, which a purge needs", limit: .seconds(60)) {
+        try cluster.control("history", "purge", "nothing").code == 0
+    }
+    return cluster
+}
+
+private func expectOK(
+    _ behaviours: [String], _ cluster: ProcessCluster, script: String = "page.py"
+) throws {
+    let result = try run(
+        PythonScript.interpreter,
+        [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
+        limitSeconds: 600)
+    #expect(result.output == "ok\n", "\(result.errors)")
 }
