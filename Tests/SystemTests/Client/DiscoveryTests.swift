@@ -113,7 +113,7 @@ struct DiscoveryTests {
 
         cluster.kill9(0)
         told.withLock { $0 = [] }
-        let late = KVClient(client.configuration)
+        let late = try cluster.makeClient(commandTimeout: .seconds(1))
         listening = told.listen(late, copy)
         try await eventually("the cached list") { told.withLock { $0 } == [["10.0.0.2:80"]] }
         listening.cancel()

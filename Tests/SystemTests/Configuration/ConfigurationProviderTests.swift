@@ -71,7 +71,8 @@ struct ConfigurationProviderTests {
         let client = try cluster.makeClient()
         try await client.put("/app/http/port", "80")
         try await client.put("/app/name", "shop")
-        let provider = try await KVConfigurationProvider(client, prefix: "/app/")
+        let reader = try cluster.makeClient(commandTimeout: .seconds(2))
+        let provider = try await KVConfigurationProvider(reader, prefix: "/app/")
         let config = ConfigReader(provider: provider)
         let services = ServiceGroup(services: [provider])
         let running = Task { try await services.run() }
@@ -108,7 +109,7 @@ struct ConfigurationProviderTests {
 
         await services.triggerGracefulShutdown()
         try await running.value
-        await client.shutdown()
+        for client in [client, reader] { await client.shutdown() }
     }
 
     @Test("the cache file stays up to date, omits secrets, and is used at startup without a server")
@@ -132,7 +133,8 @@ struct ConfigurationProviderTests {
         try await following.value
 
         cluster.kill9(0)
-        let later = try await KVConfigurationProvider(client, prefix: "/app/", options: options)
+        let reader = try cluster.makeClient(commandTimeout: .seconds(1))
+        let later = try await KVConfigurationProvider(reader, prefix: "/app/", options: options)
         let config = ConfigReader(provider: later)
         #expect(config.int(forKey: "http.port") == 80)
         #expect(config.string(forKey: "db.host") == "a")
@@ -146,7 +148,7 @@ struct ConfigurationProviderTests {
         }
         followingLater.cancel()
         try await followingLater.value
-        await client.shutdown()
+        for client in [client, reader] { await client.shutdown() }
     }
 
     @Test(

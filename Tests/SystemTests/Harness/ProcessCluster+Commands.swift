@@ -9,9 +9,11 @@ extension ProcessCluster {
         try await RawClient.connect(port: clientPorts[position])
     }
 
-    /// A client of all members.
-    func makeClient() throws -> KVClient {
-        KVClient(KVClientConfiguration(endpoints: try Endpoint.list(endpoints)))
+    /// A client of all members. It retries during an outage until `commandTimeout`.
+    func makeClient(commandTimeout: Duration? = nil) throws -> KVClient {
+        var configuration = KVClientConfiguration(endpoints: try Endpoint.list(endpoints))
+        if let commandTimeout { configuration.commandTimeout = commandTimeout }
+        return KVClient(configuration)
     }
 
     /// The position of the leader.

@@ -19,10 +19,12 @@ struct Etcdctl {
 
 extension ProcessCluster {
     /// A cluster with authentication and two users: root, and alice with permission for `/alice/`.
+    /// Every command logs in, so password hashes are cheap unless `extraArguments` says otherwise.
     static func withUsers(
         size: Int = 3, extraArguments: [String] = []
     ) async throws -> ProcessCluster {
-        let cluster = try await ProcessCluster.started(size: size, extraArguments: extraArguments)
+        let cluster = try await ProcessCluster.started(
+            size: size, extraArguments: ["--bcrypt-cost=4"] + extraArguments)
         let ctl = Etcdctl(cluster: cluster)
         #expect(try ctl.run("put", "/bob/a", "1").code == 0)
         for (arguments, expected) in [

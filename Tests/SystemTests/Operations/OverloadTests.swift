@@ -47,7 +47,9 @@ struct OverloadTests {
 
     @Test("30 simultaneous logins of one user all succeed", .needs(.etcdctl))
     func logins() async throws {
-        let cluster: ProcessCluster = try await ProcessCluster.withUsers(size: 1)
+        // At the default cost, the logins must queue.
+        let cluster: ProcessCluster = try await ProcessCluster.withUsers(
+            size: 1, extraArguments: ["--bcrypt-cost=10"])
         let port: Int = cluster.clientPorts[0]
         var request: Etcdserverpb_AuthenticateRequest = Etcdserverpb_AuthenticateRequest()
         (request.name, request.password) = ("alice", "secret")

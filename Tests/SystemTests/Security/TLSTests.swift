@@ -234,8 +234,10 @@ struct TLSTests {
                 "was issued by \"CN=Other CA\", whose certificate is not in --trusted-ca-file"
             ),
         ]
+        // etcdctl retries a failed handshake until its timeout.
+        let timeouts = ["--command-timeout=1s", "--dial-timeout=1s"]
         for attempt in refused {
-            let result = try member.etcdctl(attempt.flags + ["put", "x", "1"])
+            let result = try member.etcdctl(timeouts + attempt.flags + ["put", "x", "1"])
             #expect(result.code != 0, "\(attempt.name) was admitted")
             try await member.expectLog(attempt.text)
         }
