@@ -137,7 +137,7 @@ struct ReleasedDataTests {
 /// From `71f2882` on, the data also has users, history, validation rules, last wills and a rollout.
 /// `Python/released.py` compares all of it with the record.
 extension ReleasedDataTests {
-    private static let recordedVersions = ["71f2882", "15df691"]
+    private static let recordedVersions = ["71f2882", "15df691", "1967df7"]
     /// The recorded change history must not age out.
     private static let flags = ["--kept-changes-days", "0"]
 
@@ -239,12 +239,11 @@ extension ReleasedDataTests {
         withExtendedLifetime(cluster) {}
     }
 
-    @Test("an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz))
-    func registrations() async throws {
-        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
-        for name in ["agent", "single"] {
-            try unpack("15df691/\(name).tar.xz", to: cluster.directory)
-        }
+    /// Starts the recorded agent `second` on its unpacked state. Returns it and its HTTP port.
+    private func startSecondAgent(
+        _ version: String, for cluster: ProcessCluster, keyPrefix: String = "none"
+    ) throws -> (BackgroundCommand, port: Int) {
+        try unpack("\(version)/agent.tar.xz", to: cluster.directory)
         let (directory, port) = (cluster.directory.path + "/agent", try Ports.free(1)[0])
         let agent = try BackgroundCommand(
             ProcessCluster.program("kvagent"),
@@ -252,8 +251,25 @@ extension ReleasedDataTests {
                 "--config", directory + "/config", "--state", directory + "/state", "--node",
                 "second", "--address", "127.0.0.1", "--http", "127.0.0.1:\(port)", "--dns", "none",
                 "--consul-api", "--endpoints", cluster.endpoints, "--user", "root:sample-root",
-                "--consul-token-file", directory + "/token", "--consul-kv-prefix", "none",
+                "--consul-token-file", directory + "/token", "--consul-kv-prefix", keyPrefix,
             ], in: cluster.directory)
+        return (agent, port)
+    }
+
+    /// Starts the recorded single member on its unpacked data.
+    private func startSingle(_ version: String, in cluster: ProcessCluster) async throws {
+        try unpack("\(version)/single.tar.xz", to: cluster.directory)
+        let directory = cluster.directory.path + "/single"
+        try cluster.start(0, cluster.arguments(0) + ["--name", "n1", "--data-dir", directory])
+        try await cluster.waitForReadiness(0)
+    }
+
+    @Test(
+        "an agent keeps its registrations, and the store its overrides", .needs(.curl, .xz),
+        arguments: ["15df691", "1967df7"])
+    func registrations(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        let (agent, port) = try startSecondAgent(version, for: cluster)
         // From the cache, while no member runs: shop-1 is drained.
         try await eventually(agent.errors) {
             let body = try ProcessCluster.probe(port, "/services/shop").body
@@ -263,12 +279,7 @@ extension ReleasedDataTests {
             port, "/v1/agent/services?token=sample-token-0123456789"
         ).body
         #expect(registered.contains(#""shop-1""#) && registered.contains(#""shop-2""#))
-        try cluster.start(
-            0,
-            cluster.arguments(0) + [
-                "--name", "n1", "--data-dir", cluster.directory.path + "/single",
-            ])
-        try await cluster.waitForReadiness(0)
+        try await startSingle(version, in: cluster)
         let user = "--user=root:sample-root"
         // The second rule is in the log, after the snapshot.
         for key in ["doc/a.yaml", "doc/b.yaml"] {
@@ -276,6 +287,55 @@ extension ReleasedDataTests {
         }
         let listed = try cluster.control(user, "get", "--prefix", "/services/").output
         #expect(listed.contains("/services/.critical/shop/shop-1") && listed.contains("repair"))
+    }
+
+    @Test(
+        "a passing TTL check, an external node and a Consul lock survive", .needs(.curl, .xz),
+        arguments: ["1967df7"])
+    func consulState(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try await startSingle(version, in: cluster)
+        let (agent, port) = try startSecondAgent(version, for: cluster, keyPrefix: "shop/")
+        func get(_ path: String) throws -> String {
+            try ProcessCluster.probe(port, "\(path)?token=sample-token-0123456789").body
+        }
+        // A new TTL check would start as critical.
+        try await eventually(agent.errors) {
+            try ProcessCluster.probe(port, "/status?text").body.contains("job/job-1: passing")
+        }
+        try await eventually(agent.errors) {
+            try get("/v1/catalog/service/pg").contains(#""Node":"db""#)
+        }
+        let session = "afac0faa-00da-4a4c-95bf-287d304dcb68"
+        try await eventually(agent.errors) { try get("/v1/session/list").contains(session) }
+        let locks = try cluster.control("--user=root:sample-root", "locks", "-w", "json").output
+        #expect(locks.contains(#""key":"shop/leader","state":"held""#), "\(locks)")
+        #expect(locks.contains(session), "\(locks)")
+    }
+
+    @Test(
+        "kvctl run starts from its cache, and then updates the cache and the directory",
+        .needs(.curl, .xz), arguments: ["1967df7"])
+    func clientFiles(version: String) async throws {
+        let cluster = try ProcessCluster(size: 1, extraArguments: Self.flags)
+        try unpack("\(version)/client.tar.xz", to: cluster.directory)
+        let directory = cluster.directory.path + "/client"
+        let user = "--user=root:sample-root"
+        func expectPort(_ port: Int, timeout: String) throws {
+            let result = try cluster.control(
+                user, "run", "app/", "--once", "--command-timeout", timeout, "--cache",
+                directory + "/app.cache", "--dir", directory + "/live", "--", "sh", "-c",
+                #"echo "$NAME $PORT $(cat "$0/live/name") $(cat "$0/live/port")""#, directory)
+            #expect(result.output == "shop \(port) shop \(port)\n", "\(result)")
+        }
+        try expectPort(80, timeout: "300ms")
+        try await startSingle(version, in: cluster)
+        let staged = try cluster.control(user, "get", "app/port", "--raw", "--as=a,tier=canary")
+        #expect(staged.output == "81", "\(staged)")
+        try #require(try cluster.control(user, "put", "app/port", "82").code == 0)
+        try expectPort(82, timeout: "30s")
+        cluster.kill9(0)
+        try expectPort(82, timeout: "300ms")
     }
 
     @Test("every flag and subcommand still exists", .needs(.python3), arguments: recordedVersions)
