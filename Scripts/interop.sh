@@ -22,13 +22,14 @@ if [ -z "${MARTLET_TEST_PROGRAMS:-}" ]; then
 fi
 
 failed=()
+export PYTHONPATH=$PWD/Tests/SystemTests/Python:$PWD/Scripts
 check() { "${python:-python3}" -B "Tests/SystemTests/Python/$1" "${@:2}" || failed+=("$*"); }
 tls_table() {
-    check tls_table.py "$etcd/etcd" "$etcd/etcdctl" "$@"
-    check tls_table.py "$programs/kvserver" "$programs/kvctl" "$@"
+    check tls/table.py "$etcd/etcd" "$etcd/etcdctl" "$@"
+    check tls/table.py "$programs/kvserver" "$programs/kvctl" "$@"
 }
 
-check kube_apiserver.py "$programs/kvserver" "$kubernetes/bin/kube-apiserver"
+check etcd_api/kube_apiserver.py "$programs" "$kubernetes/bin/kube-apiserver"
 tls_table
 if unshare -rnm true 2>/dev/null; then
     tls_table --reverse-dns
@@ -36,16 +37,16 @@ else
     echo "skipped: reverse DNS names need user namespaces"
 fi
 
-check etcd_round_trip.py "$programs" "$etcd"
-check etcd_round_trip.py "$programs" "$etcd" 100000 1000000
+check etcd_api/round_trip.py "$programs" "$etcd"
+check etcd_api/round_trip.py "$programs" "$etcd" 100000 1000000
 
-check consul_contract.py consul "$consul/bin/consul"
-check consul_contract.py martlet "$programs"
-check consul_lock_contract.py consul "$consul/bin/consul"
-check consul_lock_contract.py martlet "$programs"
-python=.build/test-consul-venv/bin/python check consul_lock_programs.py "$programs" "$consul/bin/consul" \
+check consul_api/contract.py consul "$consul/bin/consul"
+check consul_api/contract.py martlet "$programs"
+check consul_api/lock_contract.py consul "$consul/bin/consul"
+check consul_api/lock_contract.py martlet "$programs"
+python=.build/test-consul-venv/bin/python check consul_api/lock_programs.py "$programs" "$consul/bin/consul" \
     .build/test-lock-programs/bin
-python=.build/test-consul-venv/bin/python check consul_clients.py "$programs" "$consul/bin" \
+python=.build/test-consul-venv/bin/python check consul_api/clients.py "$programs" "$consul/bin" \
     "$PWD/.build/test-haproxy/usr/sbin/haproxy" "$PWD/.build/test-nginx/usr/sbin/nginx"
 
 if [ "$(id -u)" = 0 ]; then

@@ -3,16 +3,15 @@
     bare_debian.py ROOT PACKAGES
 """
 
-import os
 import re
 import signal
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
-from containers import example, logs_on_failure, run
-from processes import free_ports, running, wait_for
+from containers import example, run
+from harness.ports import free_ports
+from harness.processes import running, scratch_directory, wait_for
 
 MAX_INSTALLED_BYTES = 150_000_000
 root, packages = (Path(argument).resolve() for argument in sys.argv[1:3])
@@ -67,8 +66,7 @@ def resolve(report: str) -> None:
     assert result.returncode == 1 and "from the same build" in result.stderr, result
 
 
-with tempfile.TemporaryDirectory() as directory, logs_on_failure():
-    os.chdir(directory)
+with scratch_directory():
     installed_bytes = install()
     settings = root / "etc/martlet/martlet.yaml"
     for default, port in (2379, client), (2380, peer):

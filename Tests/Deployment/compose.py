@@ -4,13 +4,11 @@
 """
 
 import json
-import os
 import sys
-import tempfile
 from pathlib import Path
 
-from containers import REPOSITORY, Container, Image, Network, logs_on_failure, run
-from processes import wait_for
+from containers import REPOSITORY, Container, Image, Network, run
+from harness.processes import scratch_directory, wait_for
 
 
 def new_volume(name: str, target: str) -> dict[str, tuple[Path, bool]]:
@@ -59,9 +57,7 @@ def three_members() -> None:
 
 
 image, network = Image(sys.argv[1]), Network()
-with tempfile.TemporaryDirectory() as directory:
-    os.chdir(directory)
-    with logs_on_failure():
-        single_member()
-        three_members()
+with scratch_directory():
+    single_member()
+    three_members()
 print("compose: the default command, three members and a rolling restart passed")

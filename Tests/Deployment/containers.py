@@ -127,13 +127,3 @@ class Container:
                     break
             time.sleep(0.02)
         return self.process.wait(grace_seconds)
-
-
-@contextlib.contextmanager
-def logs_on_failure():
-    try:
-        yield
-    except Exception:
-        for log in sorted(Path().glob("*.log")):
-            print(f"--- {log}", *log.read_text().splitlines()[-15:], sep="\n")
-        raise

@@ -20,8 +20,10 @@ from pathlib import Path
 from typing import Any
 
 from containers import Container, Image, Network, run
-from pki import ca, leaf
-from processes import free_ports, running, wait_for
+from harness.martlet import Martlet
+from harness.pki import ca, leaf
+from harness.ports import free_ports
+from harness.processes import wait_for
 
 Object = dict[str, Any]
 CORE = "/api/v1/namespaces/martlet"
@@ -51,7 +53,7 @@ class Cluster:
         self.spawn(self.reconcile)
 
     def start_control_plane(self, stack: contextlib.ExitStack) -> None:
-        client, peer, self.port = free_ports(3)
+        [self.port] = free_ports(1)
         root, self.token = ca(), secrets.token_hex()
         own = leaf(root)
         self.tls = ssl.create_default_context(cafile=root.path)
@@ -65,12 +67,13 @@ class Cluster:
             "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
         }))
 
-        def start(log: str, line: str) -> None:
-            stack.enter_context(running(line.split(), log))
+        martlet = stack.enter_context(Martlet(self.image.root / "usr/bin", directory="."))
+        martlet.start_store()
 
-        start("store.log", f"""{self.image.root}/usr/bin/kvserver --data-dir store
-            --listen-client-urls http://127.0.0.1:{client} --listen-peer-urls http://127.0.0.1:{peer}""")
-        start("apiserver.log", f"""kube-apiserver --etcd-servers=http://127.0.0.1:{client}
+        def start(name: str, line: str) -> None:
+            martlet.start(name, line.split())
+
+        start("apiserver", f"""kube-apiserver --etcd-servers={martlet.endpoint}
             --tls-cert-file={own.path} --tls-private-key-file={own.key} --token-auth-file=tokens.csv
             --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port={self.port}
             --feature-gates=PodTopologyLabelsAdmission=true
@@ -79,8 +82,8 @@ class Cluster:
             --service-account-key-file={own.path} --service-account-signing-key-file={own.key}""")
         assert wait_for(lambda: self.request("GET", "/readyz")[0] == 200, 180), "kube-apiserver is not ready"
         common = f"--kubeconfig={config} --leader-elect=false --secure-port=0"
-        start("controllers.log", f"kube-controller-manager {common} --controllers={CONTROLLERS}")
-        start("scheduler.log", f"kube-scheduler {common}")
+        start("controllers", f"kube-controller-manager {common} --controllers={CONTROLLERS}")
+        start("scheduler", f"kube-scheduler {common}")
 
     def add_nodes_and_volumes(self) -> None:
         for name, zone in ZONES.items():

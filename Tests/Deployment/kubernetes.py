@@ -10,13 +10,13 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from containers import REPOSITORY, Container, Image, Network, example, logs_on_failure, run
+from containers import REPOSITORY, Container, Image, Network, example, run
+from harness.processes import scratch_directory
 from kubelet import CORE, SEARCH, ZONES, Cluster, Object, Probes
 
 MANIFESTS = Path("Packaging/kubernetes")
@@ -269,14 +269,12 @@ def exercise(variant: str) -> None:
 
 
 image, network = Image(sys.argv[1]), Network()
-with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
-    os.chdir(directory)
+with scratch_directory() as directory, contextlib.ExitStack() as stack:
     os.environ["KUBECACHEDIR"] = directory
-    with logs_on_failure():
-        cluster = Cluster(stack, image, network)
-        try:
-            exercise(sys.argv[2])
-        except Exception:
-            print(*cluster.incidents, sep="\n")
-            raise
+    cluster = Cluster(stack, image, network)
+    try:
+        exercise(sys.argv[2])
+    except Exception:
+        print(*cluster.incidents, sep="\n")
+        raise
 print(f"kubernetes {sys.argv[2]}: passed")

@@ -1,6 +1,8 @@
 """Takes an agent's state directory from a release to this checkout, back, and up again.
 
     agent_upgrade.py RELEASED_KVAGENT PROGRAMS ENDPOINTS
+
+Scripts/upgrade-test.sh sets no PYTHONPATH, so this file is beside the harness.
 """
 
 import contextlib
@@ -8,44 +10,40 @@ import json
 import os
 import subprocess
 import sys
-import tempfile
-import urllib.request
 from pathlib import Path
 
-from processes import free_ports, running, wait_for
+from harness.martlet import Martlet
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
 
-released, programs, endpoints = sys.argv[1:]
-current = f"{programs}/kvagent"
+NODE = "upgraded"
+released, current = os.path.abspath(sys.argv[1]), "kvagent"
 has_consul_api = "--consul-api" in subprocess.check_output([released, "run", "--help"], text=True)
-port, closed_port = free_ports(2)
-http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+[closed_port] = free_ports(1)
 
 
 def kvctl(*arguments):
-    return subprocess.check_output([f"{programs}/kvctl", "--endpoints", endpoints, *arguments], text=True)
+    return martlet.kvctl(*arguments).stdout
 
 
 def call(path, body=None):
-    data = None if body is None else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, method="GET" if body is None else "PUT")
-    return http.open(request, timeout=5).read().decode()
+    response = martlet.api(NODE).call("GET" if body is None else "PUT", path, body)
+    if response.status != 200:
+        raise OSError(f"{path}: {response}")
+    return response.body.decode()
 
 
 def expect(condition, what):
-    assert wait_for(condition), f"{what}\n{Path('agent.log').read_text()}\n{kvctl('get', '--prefix', '/services/')}"
+    assert wait_for(condition), f"{what}\n{kvctl('get', '--prefix', '/services/')}"
 
 
 @contextlib.contextmanager
-def agent(program, store=endpoints):
-    command = [
-        program, "--endpoints", store, "--config", "config", "--state", "state", "--node", "upgraded",
-        "--address", "127.0.0.1", "--http", f"127.0.0.1:{port}", "--dns", "none", "--ttl", "60s",
-    ]
-    with running(command + ["--consul-api"] * has_consul_api, "agent.log") as process:
-        expect(lambda: call("/status"), f"{program} does not start")
-        yield
-        process.terminate()
-        assert process.wait(30) == 0
+def agent(program, store=None):
+    flags = ["--ttl", "60s"] + ["--consul-api"] * has_consul_api
+    martlet.start_agent(NODE, *flags, healthy=False, program=program, endpoint=store)
+    expect(lambda: call("/status"), f"{program} does not start")
+    yield
+    martlet.stop(NODE)
 
 
 def register(name):
@@ -87,8 +85,8 @@ def exercise():
         "templates/web.yaml": json.dumps({"template": {"source": "web.ctmpl", "destination": os.path.abspath("out")}}),
     }
     for name, text in files.items():
-        Path("config", name).parent.mkdir(parents=True, exist_ok=True)
-        Path("config", name).write_text(text)
+        Path(NODE, name).parent.mkdir(parents=True, exist_ok=True)
+        Path(NODE, name).write_text(text)
 
     with agent(released):
         expect_rendering("first")
@@ -104,7 +102,7 @@ def exercise():
             kvctl("service", "drain", "shop", "shop-2")
         expect_shop()
     for stage, program in ("rolled-back", released), ("upgraded-again", current):
-        with agent(program, store=f"127.0.0.1:{closed_port}"):
+        with agent(program, store=f"{HOST}:{closed_port}"):
             expect(lambda: "8080" in call("/services/web"), f"{stage}: the cached instances are lost")
         with agent(program):
             expect_rendering(stage)
@@ -112,6 +110,7 @@ def exercise():
     assert web_registration() == registration, "the instance was interrupted"
 
 
-with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
+with Martlet(sys.argv[2], members=()) as martlet:
+    martlet.endpoint = sys.argv[3]
     exercise()
 print("the agent kept its lease and cached instances" + ", registrations and drain" * has_consul_api)

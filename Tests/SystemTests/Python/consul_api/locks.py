@@ -1,6 +1,6 @@
 """Consul's locks and blocking KV queries with real processes that fail.
 
-Usage: consul_locks.py SCENARIO PROGRAMS PORT...
+Usage: locks.py SCENARIO PROGRAMS
 """
 
 import concurrent.futures
@@ -8,16 +8,14 @@ import contextlib
 import http.client
 import json
 import pathlib
-import shutil
 import signal
 import sys
-import tempfile
 import time
 
-from consul_cluster import Cluster
-from consul_lock_contract import create, create_when_known, failures, operation, results, txn
-from consul_setup import Martlet
-from processes import wait_for
+from consul_api.lock_contract import create, create_when_known, failures, operation, results, txn
+from harness.martlet import Martlet, run_scenario
+from harness.processes import wait_for
+from harness.relays import Cluster
 
 
 def hold(api, key, session):
@@ -139,14 +137,12 @@ def restarts(martlet):
     assert "Session" not in a.get("kv/app/lock").json[0]
 
     a.put("kv/mode", "good")
-    backup, data = martlet.directory / "backup", martlet.directory / "data"
+    backup = martlet.directory / "backup"
     martlet.kvctl("snapshot", "save", backup)
     a.put("kv/mode", "bad")
     indexes = {path: a.get(path).index for path in ("kv/mode", "kv/mode?recurse")}
     martlet.stop("store")
-    shutil.rmtree(data)
-    martlet.kvctl("snapshot", "restore", backup, "--name", "default", "--data-dir", data,
-                  "--initial-cluster", f"default={martlet.peer}")
+    martlet.restore(backup)
     martlet.start_store()
     for path, index in indexes.items():
         restored = a.block(path, index).result(30)
@@ -214,15 +210,5 @@ def access(martlet):
     assert api.call("PUT", "txn", '[{"Node": {"Verb": "get"}}]').status == 501
 
 
-def main(scenario, programs, *ports):
-    kind = Cluster if scenario == "faults" else Martlet
-    with tempfile.TemporaryDirectory() as directory, kind(programs, directory, map(int, ports)) as martlet:
-        try:
-            martlet.start_store()
-            {"faults": faults, "restarts": restarts, "watches": watches, "access": access}[scenario](martlet)
-        finally:
-            print(martlet.logs())
-
-
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_scenario(faults, restarts, watches, access, kind=Cluster if sys.argv[1] == "faults" else Martlet)

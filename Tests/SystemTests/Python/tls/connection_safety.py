@@ -11,16 +11,15 @@ import resource
 import socket
 import ssl
 import subprocess
-import sys
-import tempfile
 import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from consul_setup import HOST, Martlet
-from pki import Certificate, bundle, ca, leaf
-from processes import free_ports, wait_for
+from harness.martlet import Martlet, run_scenario
+from harness.pki import Certificate, bundle, ca, leaf
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 SETTINGS = b"\0\0\0\4\0\0\0\0\0"
@@ -66,25 +65,15 @@ def receives(link: socket.socket, wanted: bytes) -> bool:
     return wanted in received
 
 
-def start_member(martlet: Martlet, *flags: str) -> None:
-    command = [martlet.programs / "kvserver", "--data-dir", "data", "--listen-client-urls", martlet.endpoint]
-    martlet.start("store", [*command, "--listen-peer-urls", martlet.peer, *flags])
-    assert wait_for(lambda: martlet.kvctl("endpoint", "health", check=False).returncode == 0, 60)
-
-
-def port_of(url: str) -> int:
-    return int(url.rpartition(":")[2])
-
-
 def deadlines(martlet: Martlet) -> None:
     own = leaf(None)
-    secure, gateway, metrics, dns = (martlet.ports.pop() for _ in range(4))
-    start_member(
-        martlet, "--cert-file", own.path, "--key-file", own.key, "--peer-auto-tls",
+    secure, gateway, metrics, dns = free_ports(4)
+    martlet.start_store(
+        "--cert-file", own.path, "--key-file", own.key, "--peer-auto-tls",
         "--listen-client-urls", f"{martlet.endpoint},https://{HOST}:{secure}",
         "--listen-client-http-urls", f"http://{HOST}:{gateway}", "--listen-metrics-urls", f"http://{HOST}:{metrics}")
     agent = martlet.start_agent("a", "--dns", f"{HOST}:{dns}").port
-    client, peer = port_of(martlet.endpoint), port_of(martlet.peer)
+    client, peer = martlet.members["store"].port, martlet.members["store"].peer_port
 
     # Connections that are in order stay, however little they do.
     idle = [connect(client), connect(secure, uses_tls=True)]
@@ -128,8 +117,8 @@ def deadlines(martlet: Martlet) -> None:
 
 def descriptors(martlet: Martlet) -> None:
     """The agent accepts connections again after it has run out of file descriptors."""
-    start_member(martlet)
-    dns = martlet.ports.pop()
+    martlet.start_store()
+    [dns] = free_ports(1)
     api = martlet.start_agent("a", "--dns", f"{HOST}:{dns}")
     pid = martlet.processes["a"].pid
     limit = len(os.listdir(f"/proc/{pid}/fd")) + 20
@@ -147,18 +136,18 @@ def descriptors(martlet: Martlet) -> None:
 
 def common_names(martlet: Martlet) -> None:
     root = ca()
-    own, port = leaf(root), martlet.ports.pop()
+    own, [port] = leaf(root), free_ports(1)
     Path("config").write_text(f"""
         data-dir: data
         listen-client-urls: {martlet.endpoint},https://{HOST}:{port}
-        listen-peer-urls: {martlet.peer}
+        listen-peer-urls: {martlet.members["store"].peer_url}
         client-transport-security:
           cert-file: {own.path}
           key-file: {own.key}
           trusted-ca-file: {root.path}
           allowed-cn: [billing, "Acme,Inc"]
     """)
-    start_member(martlet, "--config-file", "config")
+    martlet.start_store("--config-file", "config")
     for name, names, wanted in [
         ("billing", None, True), ("Acme,Inc", None, True), ("reports", "DNS:billing", False), ("Acme", None, False),
     ]:
@@ -189,10 +178,10 @@ def pinned(martlet: Martlet) -> None:
     """A pinned leaf authenticates only itself, to a member's peer port and to the agent's checks."""
     own, root = leaf(None), ca()
     minted = leaf(own)
-    start_member(martlet, "--peer-cert-file", own.path, "--peer-key-file", own.key, "--peer-trusted-ca-file", own.path)
-    with contextlib.suppress(OSError), connect(port_of(martlet.peer), minted) as link:
+    martlet.start_store("--peer-cert-file", own.path, "--peer-key-file", own.key, "--peer-trusted-ca-file", own.path)
+    with contextlib.suppress(OSError), connect(martlet.members["store"].peer_port, minted) as link:
         link.recv(1)
-    assert wait_for(lambda: "is not a CA" in Path("store.log").read_text())
+    assert wait_for(lambda: "is not a CA" in martlet.log("store"))
 
     os.environ["SSL_CERT_FILE"] = bundle("system.crt", [own, root])
     api = martlet.start_agent("a", "--consul-api")
@@ -208,14 +197,5 @@ def pinned(martlet: Martlet) -> None:
             assert output in found, (name, found)
 
 
-def main(scenario: str, programs: str) -> None:
-    with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, free_ports(8)) as martlet:
-        os.chdir(directory)
-        try:
-            {run.__name__: run for run in (deadlines, descriptors, common_names, pinned)}[scenario](martlet)
-        finally:
-            print(martlet.logs())
-
-
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_scenario(deadlines, descriptors, common_names, pinned, starts_store=False)

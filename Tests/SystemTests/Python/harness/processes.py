@@ -1,15 +1,10 @@
-"""Servers on loopback that end with the test."""
+"""Processes and directories that end with the test."""
 
 import contextlib
-import socket
 import subprocess
+import tempfile
 import time
-
-
-def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        held = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [s.getsockname()[1] for s in held]
+from pathlib import Path
 
 
 def wait_for(condition, seconds=30):
@@ -30,3 +25,15 @@ def running(command, log):
             yield child
         finally:
             child.kill()
+
+
+@contextlib.contextmanager
+def scratch_directory():
+    """A temporary working directory. A failure prints the end of each log in it."""
+    with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory):
+        try:
+            yield directory
+        except BaseException:
+            for log in sorted(Path().glob("*.log")):
+                print(f"--- {log}\n{log.read_text(errors='replace')[-3000:]}")
+            raise

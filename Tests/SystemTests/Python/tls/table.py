@@ -1,6 +1,6 @@
 """What is accepted over TLS: one table for Martlet and for etcd 3.5.
 
-    tls_table.py kvserver kvctl     or     tls_table.py etcd etcdctl
+    table.py kvserver kvctl     or     table.py etcd etcdctl
 
 With --reverse-dns it checks peer names against a name server of its own instead, in new user,
 network and mount namespaces. A row has `etcd=` where Martlet differs on purpose.
@@ -14,14 +14,15 @@ import ssl
 import struct
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from pki import DAY, EXPIRED, FUTURE, KEYS, bundle, ca, install, leaf, openssl
-from processes import free_ports, running, wait_for
+from harness.martlet import Martlet
+from harness.pki import DAY, EXPIRED, FUTURE, KEYS, bundle, ca, install, leaf, openssl
+from harness.ports import free_ports
+from harness.processes import scratch_directory, wait_for
 
 SERVER, CLIENT = map(os.path.abspath, sys.argv[1:3])
 IS_ETCD = Path(SERVER).name == "etcd"
@@ -167,7 +168,7 @@ class Ports:
 
 
 def log():
-    return Path("log").read_text()
+    return Path("store.log").read_text()
 
 
 def present(chain):
@@ -200,15 +201,14 @@ def get(port, tls, session=None):
 @contextlib.contextmanager
 def server(root, *flags):
     """Yields None if the server refuses to start."""
-    ports, own = Ports(*free_ports(3)), leaf(root)
+    own, [metrics] = leaf(root), free_ports(1)
     present([own])
-    client, peer, metrics = (f"https://127.0.0.1:{port}" for port in vars(ports).values())
-    line = f"""--data-dir {own.name} --listen-client-urls {client} --advertise-client-urls {client}
-        --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} --name n
-        --initial-cluster n={peer} --listen-metrics-urls {metrics} --bcrypt-cost 4
+    line = f"""--data-dir {own.name} --listen-metrics-urls https://127.0.0.1:{metrics}
         --cert-file server.crt --key-file server.key --peer-cert-file {own.path}
         --peer-key-file {own.key} --peer-trusted-ca-file {root.path}"""
-    with running([SERVER, *line.split(), *flags], "log") as child:
+    with Martlet(Path(SERVER).parent, scheme="https", directory=".") as martlet:
+        ports = Ports(martlet.members["store"].port, martlet.members["store"].peer_port, metrics)
+        child = martlet.start_member("store", *line.split(), *flags, program=SERVER)
         tls = context([own])
         assert wait_for(lambda: child.poll() is not None or get(ports.client, tls)), log()
         yield ports if child.poll() is None else None
@@ -399,8 +399,7 @@ def check_reverse_names(root):
 def main():
     if sys.argv[3:] == ["--reverse-dns"]:
         os.execvp("unshare", ["unshare", "-rnm", sys.executable, *sys.argv[:3], "--in-namespaces"])
-    with tempfile.TemporaryDirectory() as directory:
-        os.chdir(directory)
+    with scratch_directory():
         root = ca()
         if sys.argv[3:] == ["--in-namespaces"]:
             check_reverse_names(root)

@@ -1,4 +1,4 @@
-"""Unit tests of the drills' checkers, relays and timeline. Scripts must be on PYTHONPATH."""
+"""Unit tests of the drills' checkers, relays and timeline."""
 
 import asyncio
 import contextlib

@@ -1,23 +1,23 @@
 """kube-apiserver on three members over mTLS: create, paged list, watch and a leader kill.
 
-    kube_apiserver.py kvserver kube-apiserver
+    kube_apiserver.py PROGRAMS kube-apiserver
 """
 
-import contextlib
 import http.client
 import json
 import os
 import secrets
 import ssl
 import sys
-import tempfile
 from pathlib import Path
 from urllib.parse import quote
 
-from pki import ca, leaf
-from processes import free_ports, running, wait_for
+from harness.martlet import Martlet
+from harness.pki import ca, leaf
+from harness.ports import free_ports
+from harness.processes import wait_for
 
-SERVER, APISERVER = map(os.path.abspath, sys.argv[1:3])
+PROGRAMS, APISERVER = map(os.path.abspath, sys.argv[1:3])
 MAPS = "/api/v1/namespaces/interop/configmaps"
 
 
@@ -42,27 +42,20 @@ class Endpoint:
             return json.load(response)
 
 
-def start_members(stack, root, tls):
-    ports = free_ports(6)
-    urls = [f"https://127.0.0.1:{port}" for port in ports]
-    cluster = ",".join(f"n{i}={urls[i + 3]}" for i in range(3))
+def start_members(martlet, root, tls):
     members = {}
-    for i in range(3):
+    for name, member in martlet.members.items():
         own = leaf(root, extendedKeyUsage="serverAuth,clientAuth")
-        flags = f"""--name n{i} --data-dir n{i} --initial-cluster {cluster}
-            --listen-client-urls {urls[i]} --advertise-client-urls {urls[i]}
-            --listen-peer-urls {urls[i + 3]} --initial-advertise-peer-urls {urls[i + 3]}
-            --snapshot-count=10000 --watch-progress-notify-interval=5s"""
+        flags = "--snapshot-count=10000 --watch-progress-notify-interval=5s"
         for side in "--", "--peer-":
             flags += f""" {side}cert-file {own.path} {side}key-file {own.key}
                 {side}trusted-ca-file {root.path} {side}client-cert-auth"""
-        process = stack.enter_context(running([SERVER, *flags.split()], f"n{i}.log"))
-        members[Endpoint(ports[i], tls)] = process
-    assert wait_for(lambda: all(m.open("/health").status == 200 for m in members), 60), "no quorum"
+        members[Endpoint(member.port, tls)] = martlet.start_member(name, *flags.split())
+    martlet.await_health(tls)
     return members
 
 
-def start_apiserver(stack, root, client, members, *extra):
+def start_apiserver(martlet, root, client, members, *extra):
     [port], own, token = free_ports(1), leaf(root), secrets.token_hex()
     Path(f"{port}.csv").write_text(f"{token},admin,1,system:masters\n")
     servers = ",".join(f"https://127.0.0.1:{member.port}" for member in members)
@@ -72,7 +65,7 @@ def start_apiserver(stack, root, client, members, *extra):
         --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/16
         --token-auth-file={port}.csv --service-account-issuer=https://interop.test
         --service-account-key-file={own.path} --service-account-signing-key-file={own.key}"""
-    process = stack.enter_context(running([APISERVER, *flags.split(), *extra], f"api{port}.log"))
+    process = martlet.start(f"api{port}", [APISERVER, *flags.split(), *extra])
     api = Endpoint(port, ssl.create_default_context(cafile=root.path), token)
     ready = wait_for(lambda: process.poll() is not None or api.open("/readyz").status == 200, 180)
     assert ready and process.poll() is None, "kube-apiserver did not become ready"
@@ -107,15 +100,15 @@ def leader(members):
     return None
 
 
-def exercise(stack):
+def exercise(martlet):
     root = ca()
     client = leaf(root, None, key="RSA-2048", extendedKeyUsage="clientAuth")
     tls = ssl.create_default_context(cafile=root.path)
     tls.load_cert_chain(client.path, client.key)
-    members = start_members(stack, root, tls)
+    members = start_members(martlet, root, tls)
     # The second one has no cache, so its pages and watches come from the store itself.
-    api = start_apiserver(stack, root, client, members)
-    apis = [api, start_apiserver(stack, root, client, members, "--watch-cache=false")]
+    api = start_apiserver(martlet, root, client, members)
+    apis = [api, start_apiserver(martlet, root, client, members, "--watch-cache=false")]
 
     api.call("/api/v1/namespaces", {"metadata": {"name": "interop"}})
     names = [f"before-{i:02}" for i in range(35)]
@@ -139,12 +132,6 @@ def exercise(stack):
         assert listed(each, each.call(f"{MAPS}?limit=10")) == names[:-1] + later
 
 
-with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as processes:
-    os.chdir(directory)
-    try:
-        exercise(processes)
-    except Exception:
-        for log in sorted(Path().glob("*.log")):
-            print(f"--- {log}", *log.read_text().splitlines()[-15:], sep="\n")
-        raise
+with Martlet(PROGRAMS, ["n0", "n1", "n2"], scheme="https") as cluster:
+    exercise(cluster)
 print("kube-apiserver: create, paged list, watch and leader kill passed")

@@ -1,6 +1,6 @@
 """Clients of kvagent cannot take the file descriptors that its checks need.
 
-Usage: agent_descriptors.py SCENARIO PROGRAMS PORT...
+Usage: descriptors.py SCENARIO PROGRAMS
 """
 
 import contextlib
@@ -8,12 +8,12 @@ import json
 import os
 import resource
 import socket
-import sys
-import tempfile
 import time
 
-from consul_setup import HOST, Api, Martlet
-from processes import wait_for
+from harness.api import Api
+from harness.martlet import Martlet, run_scenario
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
 
 # Each core's event loop holds a few descriptors.
 LIMIT: int = 200 + 8 * (os.cpu_count() or 1)
@@ -22,10 +22,7 @@ QUERY: bytes = b"id\1\0\0\1\0\0\0\0\0\0\6consul\0\0\6\0\1"
 
 def start(martlet: Martlet, option: str, *flags: str) -> Api:
     launcher = ["/bin/sh", "-c", f'ulimit {option} {LIMIT}; exec "$0" "$@"']
-    martlet.start("a", launcher + martlet.agent_command("a", "--consul-api", *flags))
-    api = martlet.apis["a"]
-    assert wait_for(lambda: api.get("/services").status == 200, 60)
-    return api
+    return martlet.start_agent("a", "--consul-api", *flags, launcher=launcher)
 
 
 def define(martlet: Martlet, name: str, document: object) -> None:
@@ -56,12 +53,12 @@ def soft_limit(martlet: Martlet) -> None:
     with contextlib.ExitStack() as stack:
         block(stack, api, LIMIT + 50)
         assert api.get("/services").status == 200
-    assert "too many" not in martlet.logs()
+    assert "too many" not in martlet.log("a") + martlet.log("store")
 
 
 def hard_limit(martlet: Martlet) -> None:
-    dns, proxy = martlet.ports.pop(), martlet.ports.pop()
-    port = int(martlet.endpoint.rpartition(":")[2])
+    dns, proxy = free_ports(2)
+    port = martlet.members["store"].port
     define(martlet, "services/all.json", {"services": [
         {"name": "web", "port": port, "check": {"http": f"{martlet.endpoint}/health", "interval": "1s"}},
         {"name": "script", "port": port, "check": {"args": ["true"], "interval": "1s"}},
@@ -89,7 +86,7 @@ def hard_limit(martlet: Martlet) -> None:
         time.sleep(4)
         assert in_service(martlet) == {"web", "script", "ttl"}
     assert wait_for(lambda: api.get("/services").status == 200)
-    log = (martlet.directory / "a.log").read_text()
+    log = martlet.log("a")
     assert "too many client connections" in log and "LimitNOFILE" in log and "Too many open files" not in log
 
 
@@ -104,13 +101,13 @@ def new_checks(martlet: Martlet) -> None:
         check = {"args": ["sleep", "2"], "interval": "1s", "timeout": "30s"}
         define(martlet, "services/slow.json", {"services": [{"name": n, "port": 1, "check": check} for n in names]})
         assert wait_for(lambda: in_service(martlet) == names)
-    log = (martlet.directory / "a.log").read_text()
+    log = martlet.log("a")
     assert "to free file descriptors for health checks" in log and "cannot start" not in log
 
 
 def shutdown(martlet: Martlet) -> None:
     """SIGTERM arrives while the listeners hold connections that they have not handed out."""
-    dns = martlet.ports.pop()
+    [dns] = free_ports(1)
     for _ in range(3):
         api = start(martlet, "-n", "--dns", f"{HOST}:{dns}")
         with contextlib.ExitStack() as stack:
@@ -120,16 +117,7 @@ def shutdown(martlet: Martlet) -> None:
         martlet.stop("a")
 
 
-def main(scenario: str, programs: str, *ports: str) -> None:
+if __name__ == "__main__":
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4 * LIMIT), hard))
-    with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:
-        try:
-            martlet.start_store()
-            {run.__name__: run for run in (soft_limit, hard_limit, new_checks, shutdown)}[scenario](martlet)
-        finally:
-            print(martlet.logs())
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_scenario(soft_limit, hard_limit, new_checks, shutdown)

@@ -1,16 +1,14 @@
 """Sessions, locks and transactions, which Consul and kvagent must answer alike.
 
-Usage: consul_lock_contract.py martlet PROGRAMS [PORT...] | consul_lock_contract.py consul PROGRAM [PORT...]
+Usage: lock_contract.py martlet PROGRAMS | lock_contract.py consul PROGRAM
 """
 
 import base64
 import json
-import sys
-import tempfile
 import time
 
-from consul_setup import Martlet, consul
-from processes import free_ports, wait_for
+from consul_api.servers import run_contract
+from harness.processes import wait_for
 
 UNKNOWN = "00000000-0000-0000-0000-000000000000"
 
@@ -234,25 +232,5 @@ def errors(api):
         assert response.status == status and response.body.decode().startswith(text), (path, response)
 
 
-def check(api):
-    for part in sessions, locks, checks, brief_failures, external_nodes, transactions, errors:
-        part(api)
-        print(part.__name__, "passed")
-
-
-def main(kind, program, *ports):
-    ports = [int(port) for port in ports] or free_ports(4)
-    with tempfile.TemporaryDirectory() as directory:
-        if kind == "consul":
-            with consul(program, directory, ports) as api:
-                return check(api)
-        with Martlet(program, directory, ports) as martlet:
-            try:
-                martlet.start_store()
-                check(martlet.start_agent("n1", "--consul-api"))
-            finally:
-                print(martlet.logs())
-
-
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_contract(sessions, locks, checks, brief_failures, external_nodes, transactions, errors)

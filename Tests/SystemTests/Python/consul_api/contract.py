@@ -1,16 +1,14 @@
 """Requests that Consul and kvagent must answer alike.
 
-Usage: consul_contract.py martlet PROGRAMS [PORT...] | consul_contract.py consul PROGRAM [PORT...]
+Usage: contract.py martlet PROGRAMS | contract.py consul PROGRAM
 """
 
 import base64
 import json
-import sys
-import tempfile
 import urllib.parse
 
-from consul_setup import Martlet, consul
-from processes import free_ports, wait_for
+from consul_api.servers import run_contract
+from harness.processes import wait_for
 
 
 def pick(value, *names):
@@ -341,29 +339,12 @@ def errors(api):
     assert api.put("agent/reload") == b""
 
 
-def check(api):
-    for part in node_checks, external, local_health, registration, health, filters, cluster, keys, blocking, errors:
-        part(api)
-        print(part.__name__, "passed")
-
-
-def main(kind, program, *ports):
-    ports = [int(port) for port in ports] or free_ports(4)
-    with tempfile.TemporaryDirectory() as directory:
-        if kind == "consul":
-            with consul(program, directory, ports) as api:
-                return check(api)
-        with Martlet(program, directory, ports) as martlet:
-            try:
-                martlet.start_store()
-                api = martlet.start_agent("n1", "--consul-api")
-                # The node's record is a change of the catalog, too.
-                assert wait_for(lambda: martlet.kvctl("get", "/services/.node:n1", check=False).stdout)
-                assert api.get("catalog/nodes?consistent").json
-                check(api)
-            finally:
-                print(martlet.logs())
+def await_node(martlet):
+    """The node's record is a change of the catalog, too."""
+    assert wait_for(lambda: martlet.kvctl("get", "/services/.node:n1", check=False).stdout)
+    assert martlet.api("n1").get("catalog/nodes?consistent").json
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_contract(node_checks, external, local_health, registration, health, filters, cluster, keys, blocking, errors,
+                 settle=await_node)

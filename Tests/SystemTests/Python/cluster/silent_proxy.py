@@ -1,6 +1,6 @@
 """TCP proxies whose open connections go silent on SIGUSR1, while new ones work.
 
-Usage: silent_proxy.py PORT=TARGET_PORT...     serves until it is killed. Scripts must be on PYTHONPATH.
+Usage: silent_proxy.py PORT=TARGET_PORT...     serves until it is killed
 """
 
 import asyncio

@@ -1,15 +1,12 @@
 """What kvagent's Consul API adds to Consul's contract: etcd clients, access control and outages.
 
-Usage: consul_agent.py SCENARIO PROGRAMS PORT...
+Usage: extensions.py SCENARIO PROGRAMS
 """
 
-import shutil
 import subprocess
-import sys
-import tempfile
 
-from consul_setup import Martlet
-from processes import wait_for
+from harness.martlet import run_scenario
+from harness.processes import wait_for
 
 
 def instances(api, name="web"):
@@ -190,9 +187,7 @@ def outages(martlet):
     c.register(Name="late")
 
     # The backup is older than the registrations, and their agent is still down.
-    shutil.rmtree(martlet.directory / "data")
-    martlet.kvctl("snapshot", "restore", backup, "--name", "default", "--data-dir", martlet.directory / "data",
-                  "--initial-cluster", f"default={martlet.peer}")
+    martlet.restore(backup)
     waiting = a.block("health/service/web", cached.index)
     martlet.start_store()
     restored = waiting.result(45)
@@ -205,23 +200,12 @@ def outages(martlet):
     # A second restore of that backup changes the revision only a little.
     for name in "b", "a", "c", "store":
         martlet.stop(name)
-    shutil.rmtree(martlet.directory / "data")
-    martlet.kvctl("snapshot", "restore", backup, "--name", "default", "--data-dir", martlet.directory / "data",
-                  "--initial-cluster", f"default={martlet.peer}", "--bump-revision", str(restored.index + 1000))
+    martlet.restore(backup, "--bump-revision", str(restored.index + 1000))
     martlet.start_store()
     martlet.start_agent("a", "--consul-api")
     assert wait_for(lambda: a.get("health/service/web").index > restored.index + 1000)
     assert [entry["Service"]["Service"] for entry in a.get("health/service/web").json] == ["web"]
 
 
-def main(scenario, programs, *ports):
-    with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:
-        try:
-            martlet.start_store()
-            {"sharing": sharing, "overrides": overrides, "access": access, "outages": outages}[scenario](martlet)
-        finally:
-            print(martlet.logs())
-
-
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_scenario(sharing, overrides, access, outages)

@@ -1,6 +1,6 @@
 """etcd → Martlet → etcd with real programs: nothing that a client can read may change.
 
-    etcd_round_trip.py PROGRAMS ETCD [KEYS...]
+    round_trip.py PROGRAMS ETCD [KEYS...]
 
 PROGRAMS has kvserver and kvctl. ETCD has etcd, etcdctl and, since 3.6, etcdutl. With KEYS, it moves
 stores of these sizes instead, prints the cost of each export, and checks that the cost is linear.
@@ -15,12 +15,11 @@ import os
 import random
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.error
 import urllib.request
 
-from processes import free_ports, running, wait_for
+from harness.martlet import Martlet
 
 PROGRAMS, ETCD = map(os.path.abspath, sys.argv[1:3])
 KVSERVER, KVCTL, ETCDCTL = f"{PROGRAMS}/kvserver", f"{PROGRAMS}/kvctl", f"{ETCD}/etcdctl"
@@ -28,8 +27,6 @@ KVSERVER, KVCTL, ETCDCTL = f"{PROGRAMS}/kvserver", f"{PROGRAMS}/kvctl", f"{ETCD}
 ETCDUTL = f"{ETCD}/etcdutl"
 if not os.path.exists(ETCDUTL) or subprocess.run([ETCDUTL, "version"], capture_output=True, check=False).returncode:
     ETCDUTL = ETCDCTL
-URL, PEER_URL = (f"http://127.0.0.1:{port}" for port in free_ports(2))
-MEMBER = ["--name=m", f"--initial-cluster=m={PEER_URL}", f"--initial-advertise-peer-urls={PEER_URL}"]
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 ROOT = "--user=root:secret"
 TXN_OPERATIONS = 1000
@@ -42,7 +39,7 @@ def run(*command):
 
 
 def ctl(program, *arguments):
-    return run(program, "--endpoints", URL, "--command-timeout=300s", *arguments)
+    return run(program, "--endpoints", martlet.endpoint, "--command-timeout=300s", *arguments)
 
 
 class Client:
@@ -53,7 +50,7 @@ class Client:
 
     def open(self, path, **body):
         content = json.dumps(body, default=lambda data: base64.b64encode(data).decode()).encode()
-        return OPENER.open(urllib.request.Request(f"{URL}/v3/{path}", content, self.headers), timeout=300)
+        return OPENER.open(urllib.request.Request(f"{martlet.endpoint}/v3/{path}", content, self.headers), timeout=300)
 
     def call(self, path, **body):
         with self.open(path, **body) as response:
@@ -112,15 +109,11 @@ class Client:
 
 @contextlib.contextmanager
 def serving(program, directory, *flags):
-    urls = [f"--listen-client-urls={URL}", f"--advertise-client-urls={URL}", f"--listen-peer-urls={PEER_URL}"]
-    limits = [f"--max-txn-ops={TXN_OPERATIONS}", "--bcrypt-cost=4"]
-    with running([program, "--data-dir", directory, *MEMBER, *urls, *limits, *flags], "server.log") as process:
-        is_settled = wait_for(lambda: process.poll() is not None or OPENER.open(f"{URL}/health", timeout=5), 120)
-        with open("server.log") as log:
-            assert is_settled and process.poll() is None, f"{program} did not start: {log.read()[-3000:]}"
-        yield
-        process.terminate()
-        process.wait(120)
+    martlet.start_store("--data-dir", directory, f"--max-txn-ops={TXN_OPERATIONS}", *flags, program=program)
+    yield
+    # etcd ends by the signal, so its exit code is not 0.
+    martlet.processes["store"].terminate()
+    martlet.processes["store"].wait(120)
 
 
 def etcd(directory):
@@ -128,7 +121,7 @@ def etcd(directory):
 
 
 def to_martlet(snapshot, directory, *flags):
-    run(KVCTL, "snapshot", "restore", snapshot, "--data-dir", directory, *MEMBER, *flags)
+    run(KVCTL, "snapshot", "restore", snapshot, *martlet.identity("store"), "--data-dir", directory, *flags)
 
 
 def to_etcd(snapshot, directory):
@@ -136,7 +129,7 @@ def to_etcd(snapshot, directory):
     theirs = json.loads(run(ETCDUTL, "snapshot", "status", snapshot, "-w", "json"))
     ours = json.loads(run(KVCTL, "snapshot", "status", snapshot, "-w", "json"))
     assert theirs["hash"] == int(ours["hash"], 16), (theirs, ours)
-    run(ETCDUTL, "snapshot", "restore", snapshot, "--data-dir", directory, *MEMBER)
+    run(ETCDUTL, "snapshot", "restore", snapshot, *martlet.identity("store"), "--data-dir", directory)
 
 
 def add_user(client, name, role, *permissions, **fields):
@@ -285,10 +278,9 @@ def large(count):
 
 
 def case(function, *arguments):
-    with tempfile.TemporaryDirectory() as directory:
-        os.chdir(directory)
+    global martlet
+    with Martlet(PROGRAMS) as martlet:
         result = function(*arguments)
-        os.chdir("/")
     print("passed:", function.__name__, *arguments, flush=True)
     return result
 

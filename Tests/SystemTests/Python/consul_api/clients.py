@@ -1,11 +1,10 @@
 """Runs Consul's real clients, unmodified, against kvagent.
 
-Usage: consul_clients.py PROGRAMS TOOLS HAPROXY NGINX [PART...]
+Usage: clients.py PROGRAMS TOOLS HAPROXY NGINX [PART...]
 TOOLS is a directory with consul, prometheus and traefik. The interpreter needs py-consul.
 """
 
 import collections
-import contextlib
 import csv
 import http.server
 import json
@@ -13,13 +12,16 @@ import os
 import shutil
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 
 import consul as py_consul
-from consul_setup import HOST, Api, Martlet, consul
-from processes import free_ports, wait_for
+
+from consul_api.servers import consul
+from harness.api import Api
+from harness.martlet import Martlet
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
 
 
 class Setup:
@@ -92,7 +94,7 @@ def cli(setup):
 
 
 def migration(setup):
-    with consul(f"{setup.tools}/consul", setup.martlet.directory, free_ports(4)) as source:
+    with consul(f"{setup.tools}/consul") as source:
         for key, value in ("m/", ""), ("m/a%20b?flags=18446744073709551615", "1"), ("m/%C3%A9", bytes(range(256))):
             source.put("kv/" + key, value)
         exported = setup.cli("kv export", address=f"{HOST}:{source.port}")
@@ -238,18 +240,13 @@ def drain(setup):
 
 
 def main(programs, tools, haproxy_program, nginx, *selected):
-    with contextlib.ExitStack() as stack:
-        directory = stack.enter_context(tempfile.TemporaryDirectory())
-        martlet = stack.enter_context(Martlet(programs, directory, free_ports(3)))
-        setup = Setup(martlet, tools, haproxy_program, nginx)
+    paths = [os.path.abspath(path) for path in (tools, haproxy_program, nginx)]
+    with Martlet(programs) as martlet:
+        setup = Setup(martlet, *paths)
         for part in cli, migration, python_client, prometheus, traefik, haproxy, drain:
             if selected and part.__name__ not in selected:
                 continue
-            try:
-                part(setup)
-            except BaseException:
-                print(martlet.logs())
-                raise
+            part(setup)
             print(part.__name__, "passed")
 
 

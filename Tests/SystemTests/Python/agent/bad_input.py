@@ -1,15 +1,14 @@
 """Input that must cost kvagent no more than the definition that holds it.
 
-Usage: agent_input.py SCENARIO PROGRAMS PORT...
+Usage: bad_input.py SCENARIO PROGRAMS
 """
 
 import re
 import subprocess
-import sys
-import tempfile
 
-from consul_setup import HOST, Martlet
-from processes import wait_for
+from harness.martlet import Martlet, run_scenario
+from harness.ports import HOST
+from harness.processes import wait_for
 
 
 def keys(martlet: Martlet, prefix: str) -> list[str]:
@@ -67,17 +66,8 @@ def rejected(martlet: Martlet) -> None:
     assert wait_for(lambda: keys(martlet, "/services/api/"))
     api.put("agent/service/deregister/db")
     assert wait_for(lambda: not api.get("/status").json["faults"])
-    assert (martlet.directory / "a.log").read_text().count("/services/api/a: the store rejects") == 1
-
-
-def main(scenario: str, programs: str, *ports: str) -> None:
-    with tempfile.TemporaryDirectory() as directory, Martlet(programs, directory, map(int, ports)) as martlet:
-        try:
-            martlet.start_store()
-            {"invalid": invalid, "rejected": rejected}[scenario](martlet)
-        finally:
-            print(martlet.logs())
+    assert martlet.log("a").count("/services/api/a: the store rejects") == 1
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    run_scenario(invalid, rejected)

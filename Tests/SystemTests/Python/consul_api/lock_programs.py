@@ -1,6 +1,6 @@
 """Runs programs that need Consul's locks, unmodified, against agents on three members whose leader is killed.
 
-Usage: consul_lock_programs.py PROGRAMS CONSUL TOOLS [PART...]
+Usage: lock_programs.py PROGRAMS CONSUL TOOLS [PART...]
 TOOLS is a directory with vault, tofu and PostgreSQL's programs. The interpreter needs Patroni and psycopg.
 """
 
@@ -9,13 +9,14 @@ import json
 import os
 import subprocess
 import sys
-import tempfile
 import time
 
 import psycopg
-from consul_cluster import Cluster
-from consul_setup import HOST, Api
-from processes import free_ports, wait_for
+
+from harness.api import Api
+from harness.ports import HOST, free_ports
+from harness.processes import wait_for
+from harness.relays import Cluster
 
 
 class Setup:
@@ -212,15 +213,12 @@ def patroni(setup):
 
 
 def main(programs, consul, tools, *selected):
+    consul, tools = os.path.abspath(consul), os.path.abspath(tools)
     for part in consul_lock, vault, opentofu, patroni:
         if selected and part.__name__ not in selected:
             continue
-        with tempfile.TemporaryDirectory() as directory, Cluster(programs, directory, free_ports(11)) as cluster:
-            try:
-                part(Setup(cluster, os.path.abspath(consul), os.path.abspath(tools)))
-            except BaseException:
-                print(cluster.logs())
-                raise
+        with Cluster(programs) as cluster:
+            part(Setup(cluster, consul, tools))
         print(part.__name__, "passed", flush=True)
 
 
