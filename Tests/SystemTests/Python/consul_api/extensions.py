@@ -98,7 +98,9 @@ def overrides(martlet):
 
 
 def access(martlet):
-    api = martlet.start_agent("a")
+    # The last run waits for the expiry of the lease that the earlier ones held.
+    ttl = "--ttl", "5s"
+    api = martlet.start_agent("a", *ttl)
     for path in "kv/a", "catalog/services", "agent/check/register", "agent/self":
         assert api.get(path).status == 501, path
     martlet.stop("a")
@@ -106,7 +108,7 @@ def access(martlet):
     hidden = ["/etc", "martlet/x", "agents/a/templates/t", "agents/b/templates/t", "svc/web/1"]
     for key in [*hidden, "app/a", "other"]:
         martlet.kvctl("put", key, "127.0.0.1:1")
-    api = martlet.start_agent("a", "--consul-api", "--config-keys", "agents/{node}/", "--instances", "svc/")
+    api = martlet.start_agent("a", *ttl, "--consul-api", "--config-keys", "agents/{node}/", "--instances", "svc/")
     assert api.get("kv/?keys").json == ["app/a", "other"]
     for key in hidden:
         for method in "GET", "PUT", "DELETE":
@@ -136,7 +138,7 @@ def access(martlet):
         martlet.kvctl(*command.split())
     for prefix in "/services/", "/agents/", "app/", "martlet/consul/flags/app/":
         martlet.kvctl("--user", "root:r", "role", "grant-permission", "agent", "--prefix", "readwrite", prefix)
-    api = martlet.start_agent("a", "--consul-api", "--user", "agent:p", "--consul-token-file", token,
+    api = martlet.start_agent("a", *ttl, "--consul-api", "--user", "agent:p", "--consul-token-file", token,
                               "--consul-kv-prefix", "app/", "--consul-host", "consul.example")
     assert api.get("agent/self").status == api.get("agent/self?token=wrong").status == 403
     assert api.call("PUT", "agent/service/register", {"Name": "x"}).status == 403

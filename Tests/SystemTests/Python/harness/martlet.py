@@ -75,6 +75,9 @@ class Martlet(contextlib.ExitStack):
     def start_member(self, name, *flags, program="kvserver"):
         """`program` may be the path of etcd, which takes the same flags."""
         member = self.members[name]
+        if len(self.members) == 1 and Path(program).name == "kvserver":
+            # A new single member would first listen for peers for a second.
+            flags = "--initial-cluster-wait=false", *flags
         return self.start(name, [
             self.programs / program, *self.identity(name), "--bcrypt-cost", "4", "--listen-peer-urls", member.peer_url,
             "--listen-client-urls", member.url, "--advertise-client-urls", member.url, *flags])

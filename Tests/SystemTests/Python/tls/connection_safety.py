@@ -169,7 +169,7 @@ def https_service(certificate: Certificate) -> Iterator[int]:
     context.load_cert_chain(certificate.path, certificate.key)
     with http.server.ThreadingHTTPServer((HOST, 0), Healthy) as server:
         server.socket = context.wrap_socket(server.socket, server_side=True)
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         yield server.server_address[1]
         server.shutdown()
 
