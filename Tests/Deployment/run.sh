@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Tests the Debian packages, the SBOM, the image, compose.yaml and the Kubernetes manifests. Needs root.
+# Tests the Debian packages, the SBOM, the image, compose.yaml and the Kubernetes manifests, and runs
+# fresh-machine.sh. Needs root.
 #   Tests/Deployment/run.sh [DIRECTORY]
 # DIRECTORY has the output of Scripts/package.sh; without it, the packages are built first.
 set -euo pipefail
-case ${1-} in -*) sed -n '2,4s/^# //p' "$0"; exit ;; esac
+case ${1-} in -*) sed -n '2,5s/^# //p' "$0"; exit ;; esac
 packages=$(realpath "${1:-$(dirname "${BASH_SOURCE[0]}")/../../.build-release}")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 [ "$(id -u)" = 0 ] || { echo "run.sh: creating namespaces needs root; use sudo" >&2; exit 2; }
@@ -27,6 +28,7 @@ quietly unshare --mount mmdebstrap --variant=minbase bookworm "$work/debian" htt
 quietly unshare --mount Tests/Deployment/build-image.sh "$work/debian" "$packages" "$work/image"
 
 status=0
+Tests/Deployment/fresh-machine.sh || status=1
 .build/test-cyclonedx-venv/bin/python Tests/Deployment/sbom.py "$packages" || status=1
 isolated python3 Tests/Deployment/bare_debian.py "$work/debian" "$packages" || status=1
 isolated --net python3 Tests/Deployment/compose.py "$work/image" || status=1
