@@ -60,8 +60,8 @@ final class ProcessCluster {
         self.launcher = launcher
     }
 
-    /// Starts a cluster, and waits until every member serves. A test that must act before or between
-    /// the starts creates the cluster with `init` instead.
+    /// Starts a cluster, and waits until every member serves. A test that must act before or
+    /// between the starts creates the cluster with `init` instead.
     static func started(
         size: Int, in parent: URL? = nil, extraArguments: [String] = [], launcher: [String] = [],
         environment: [String: String] = [:]
