@@ -11,6 +11,10 @@ struct NodeState: ~Copyable {
     let boot: UInt64
     let settings: ReplicaSettings
     private let responseIdentity: ResponseHeader.Identity
+    /// A field of existential type makes this struct and `Replica` address-only. Otherwise the
+    /// ownership checker splits each borrow into its hundreds of fields, which triples the time to
+    /// compile this module.
+    private let addressOnly: (any Sendable)? = nil
 
     var core: Raft
     var store: Store
