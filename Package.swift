@@ -91,6 +91,7 @@ let package = Package(
         .target(
             name: "ConfigDocuments", dependencies: ["JSONCoding", "TextDecoding", "YAMLParsing"],
             path: "Sources/Support/ConfigDocuments",
+            swiftSettings: scriptSettings("ConfigDocuments"),
             linkerSettings: [.linkedLibrary("iconv", .when(platforms: [.macOS]))]),
         library("Sources/Support/ServiceProcess", ["JSONCoding", "Logging"]),
         library("Sources/Support/TextDecoding"),
@@ -325,7 +326,7 @@ let package = Package(
             exclude: ["Cases", "Reference"]),
         tests("Tests/Support/ConfigDocumentsTests", ["ConfigDocuments"]),
         tests("Tests/Support/SettingsTests", ["Settings"]),
-        tests("Tests/Support/FileAccessTests", ["FileAccess", "Settings"]),
+        tests("Tests/Support/FileAccessTests", ["FileAccess", "ProcessSupport", "Settings"]),
         tests("Tests/Support/IPAddressesTests", ["IPAddresses"]),
         tests("Tests/Support/TextDecodingTests", ["TextDecoding"]),
         tests(
@@ -351,9 +352,30 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
+// `Scripts/test.sh --filter TARGET` builds no other tests.
+if let selected = Context.environment["MARTLET_TEST_TARGET"] {
+    package.targets.removeAll { $0.isTest && $0.name != selected }
+}
+
+/// The compiler options of a module in the release build of `Scripts/swiftpm.sh`, which the tests
+/// share. Other builds, and packages that depend on this one, do not get them.
+func scriptSettings(_ module: String) -> [SwiftSetting] {
+    guard Context.environment["MARTLET_SCRIPT_BUILD"] != nil else { return [] }
+    // Optimization triples the time to compile, and the speed of these modules does not matter.
+    let unoptimized: Set<String> = [
+        "Certificates", "ClientCommand", "KVConfiguration", "KVRollouts", "ProcessSupport",
+        "kvagent", "kvctl",
+    ]
+    if unoptimized.contains(module) || module.hasSuffix("Tests") {
+        return [.unsafeFlags(["-enable-testing", "-Onone"])]
+    }
+    return [.unsafeFlags(["-enable-testing"])]
+}
+
 func library(_ path: String, _ imports: [String] = [], exclude: [String] = []) -> Target {
     .target(
-        name: basename(path), dependencies: imports.map(dependency), path: path, exclude: exclude)
+        name: basename(path), dependencies: imports.map(dependency), path: path, exclude: exclude,
+        swiftSettings: scriptSettings(basename(path)))
 }
 
 func program(_ path: String, named name: String? = nil, _ imports: [String], exclude: [String] = [])
@@ -361,12 +383,13 @@ func program(_ path: String, named name: String? = nil, _ imports: [String], exc
 {
     .executableTarget(
         name: name ?? basename(path), dependencies: imports.map(dependency), path: path,
-        exclude: exclude)
+        exclude: exclude, swiftSettings: scriptSettings(name ?? basename(path)))
 }
 
 func tests(_ path: String, _ imports: [String], exclude: [String] = []) -> Target {
     .testTarget(
-        name: basename(path), dependencies: imports.map(dependency), path: path, exclude: exclude)
+        name: basename(path), dependencies: imports.map(dependency), path: path, exclude: exclude,
+        swiftSettings: scriptSettings(basename(path)))
 }
 
 func basename(_ path: String) -> String { String(path.split(separator: "/").last!) }

@@ -78,7 +78,7 @@ train() {
     trap - EXIT
 }
 
-toolchain=$(dirname "$(dirname "$(readlink -f "$(command -v swiftc)")")")
+toolchain=$(Scripts/toolchain.sh)
 runtime=$(find "$toolchain/lib/clang" -name "libclang_rt.profile-$(uname -m).a" | head -n 1)
 [ -n "$runtime" ] || { say "this toolchain has no libclang_rt.profile, which writes profiles; use: swift build -c release" >&2; exit 1; }
 

@@ -1,17 +1,19 @@
 #!/usr/bin/env bash
 # Builds the API reference of the library products into .build/docc. A warning is an error.
-# It reads the modules of a debug build, so run `swift build` or Scripts/test.sh first.
+# It reads the modules that Scripts/test.sh has built.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-build=$PWD/.build/debug
+PATH=$(Scripts/toolchain.sh)/bin:$PATH
+build=$PWD/.build/release
 out=.build/docc
 target=$(swiftc -print-target-info | python3 -c 'import json, sys; print(json.load(sys.stdin)["target"]["triple"])')
 
 # The C modules that the libraries import indirectly.
 flags=()
-while IFS= read -r map; do flags+=(-Xcc "-fmodule-map-file=$map" -Xcc "-I${map%/*}"); done < <(
-    grep -oh -- '-fmodule-map-file=[^"]*' .build/debug.yaml | cut -d= -f2 | grep -v -- '-tool' | sort -u)
+for map in "$build"/*.build/module.modulemap "$PWD"/Sources/Support/C/*/module.modulemap; do
+    flags+=(-Xcc "-fmodule-map-file=$map")
+done
 while IFS= read -r directory; do flags+=(-Xcc "-I$directory"); done < <(
     find "$PWD/.build/checkouts" -type d -name include -path '*/Sources/*')
 

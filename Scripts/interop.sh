@@ -16,9 +16,9 @@ consul=$PWD/.build/test-consul
 Benchmarks/install-etcd.sh
 etcd=.build-compare/venv/bin
 
-programs=${MARTLET_TEST_PROGRAMS:-.build/debug}
+programs=${MARTLET_TEST_PROGRAMS:-.build/release}
 if [ -z "${MARTLET_TEST_PROGRAMS:-}" ]; then
-    for product in kvserver kvctl kvagent; do Scripts/swiftpm.sh build debug --product "$product"; done
+    for product in kvserver kvctl kvagent; do Scripts/swiftpm.sh build release --product "$product"; done
 fi
 
 failed=()

@@ -8,7 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 case "${1-}" in -h | --help) sed -n '2,/^set/s/^# \{0,1\}//p' "$0"; exit ;; esac
 
 build=.build-coverage
-tools=$(dirname "$(readlink -f "$(command -v swiftc)")")
+tools=$(Scripts/toolchain.sh)/bin
 swift build -c release --product kvsim --scratch-path "$build" \
     -Xswiftc -profile-generate -Xswiftc -profile-coverage-mapping
 rm -rf "$build/profiles"

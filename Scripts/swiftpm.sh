@@ -1,47 +1,36 @@
 #!/usr/bin/env bash
-# Runs `swift build` or `swift test` with the flags that make a cold build cheaper: no debug
-# information, a precompiled header for the two copies of BoringSSL, and no optimization of modules
-# whose speed does not matter.
+# Runs `swift build` or `swift test` without debug information, and with shortcuts for a cold build.
+# Its release build is the one that cluster.sh, the tests, the simulator and the API reference share.
 #   Scripts/swiftpm.sh build release --product kvserver
-#   Scripts/swiftpm.sh test debug --filter RaftCoreTests
-# Use plain `swift build` for a debugger. Switching between the two rebuilds everything.
+# Use plain `swift build` for a debugger. Switching between the two rebuilds that configuration.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 case "${1-} ${2-}" in
-"build debug" | "test debug") optimization=-O0 ;;
-"build release" | "test release") optimization=-O2 ;;
-*) echo "usage: swiftpm.sh build|test debug|release [ARGUMENT...]" >&2; exit 64 ;;
+"build release" | "test release" | "build debug" | "test debug") ;;
+*) echo "usage: swiftpm.sh build|test release|debug [ARGUMENT...]" >&2; exit 64 ;;
 esac
-action=$1 configuration=$2
-shift 2
 
-flags=(-c "$configuration" -debug-info-format none)
-toolchain=$(dirname "$(command -v swiftc)")
-[ -x "$toolchain/clang" ] || toolchain=$(dirname "$(readlink -f "$toolchain/swiftc")")
-if [ -x "$toolchain/ld.lld" ]; then flags+=(-Xswiftc -use-ld=lld); fi
+MARTLET_COMMIT=$(Scripts/commit.sh)
+MARTLET_TOOLCHAIN=$(Scripts/toolchain.sh)
+# MARTLET_SCRIPT_BUILD selects the options for our own modules in Package.swift.
+export MARTLET_COMMIT MARTLET_TOOLCHAIN MARTLET_SCRIPT_BUILD=1 MARTLET_PRECOMPILED=$PWD/.build/precompiled
 
-if [ "$configuration" = release ]; then
-    MARTLET_COMMIT=$(Scripts/commit.sh)
-    MARTLET_SWIFT_FRONTEND=$(dirname "$(readlink -f "$toolchain/swiftc")")/swift-frontend
-    export MARTLET_COMMIT MARTLET_SWIFT_FRONTEND
-    if [ -x "$MARTLET_SWIFT_FRONTEND" ]; then
-        flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Scripts/swift-frontend.sh")
-        # The driver would otherwise look for the Swift runtime beside that script.
-        flags+=(-Xswiftc -resource-dir -Xswiftc "${MARTLET_SWIFT_FRONTEND%/bin/*}/lib/swift")
-    fi
+# Precompiled headers last for one build, so an upgrade of the system cannot outdate them.
+mkdir -p "$MARTLET_PRECOMPILED"
+exec 9<"$MARTLET_PRECOMPILED"
+flock 9
+rm -f "$MARTLET_PRECOMPILED"/*
+
+# The rest only saves time, and each part is left out if the toolchain lacks its program.
+has() { [ -x "$MARTLET_TOOLCHAIN/bin/$1" ]; }
+flags=(-c "$2" -debug-info-format none)
+if has ld.lld; then flags+=(-Xswiftc -use-ld=lld); fi
+if has clang; then export CC=${CC:-$PWD/Scripts/compilers/clang.sh}; fi
+if has swift-frontend; then
+    flags+=(-Xswiftc -driver-use-frontend-path -Xswiftc "$PWD/Scripts/compilers/swift-frontend.sh")
+    # The driver would otherwise look for the Swift runtime beside that script.
+    flags+=(-Xswiftc -resource-dir -Xswiftc "$MARTLET_TOOLCHAIN/lib/swift")
 fi
 
-# Each of BoringSSL's C++ files spends over a third of its time parsing the same standard headers.
-# A precompiled header is valid only for the compiler and the options that SwiftPM uses.
-header=$PWD/.build/precompiled/$configuration.h
-compile() { "$toolchain/clang" -std=c++17 -fblocks -fPIC "$optimization" "$@" 2>/dev/null; }
-precompile() {
-    compile -include-pch "$header.pch" -fsyntax-only -x c++ /dev/null && return
-    mkdir -p "${header%/*}"
-    printf '#include <%s>\n' algorithm array atomic iterator memory optional string_view utility >"$header"
-    compile -x c++-header -fpch-instantiate-templates "$header" -o "$header.pch"
-}
-if [ -z "${CC-}" ] && precompile; then flags+=(-Xcxx -include-pch -Xcxx "$header.pch"); fi
-
-exec swift "$action" "${flags[@]}" "$@"
+swift "$1" "${flags[@]}" "${@:3}" 9<&-

@@ -41,8 +41,7 @@ for name in PIP_INDEX_URL PIP_EXTRA_INDEX_URL PIP_TRUSTED_HOST PIP_DEFAULT_TIMEO
 done
 
 # The toolchain may be in /usr, whose other programs must stay off the PATH.
-resources=$(swiftc -print-target-info | sed -n 's/.*"runtimeResourcePath": "\(.*\)".*/\1/p')
-toolchain=$(realpath "$resources/../..")
+toolchain=$(Scripts/toolchain.sh)
 mkdir "$root/toolchain" "$root/source"
 for program in "$toolchain"/bin/{swift,clang}*; do ln -s "/toolchain/bin/${program##*/}" "$root/usr/local/bin"; done
 

@@ -59,7 +59,7 @@ struct PeerFrameDecoder {
         }
         let count = min(frame!.missing, received.readableBytes)
         received.withUnsafeReadableBytes {
-            frame!.payload.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<count]))
+            frame!.payload.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0.prefix(count)))
         }
         received.moveReaderIndex(forwardBy: count)
         frame!.missing -= count

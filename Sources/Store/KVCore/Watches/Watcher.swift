@@ -10,21 +10,21 @@ final class Watcher {
     let range: KeyRange
     let filters: WatchFilters
     /// The filter for staged rollout values, updated when the user's permissions change.
-    var stagedValues: StagedValueFilter?
+    @exclusivity(unchecked) var stagedValues: StagedValueFilter?
     let prevKV: Bool
     let fragment: Bool
     let progressNotify: Bool
 
     /// The first revision not delivered yet. For a synced watcher this is only a lower bound,
     /// because it receives every published event through the index.
-    var nextRevision: Int64
+    @exclusivity(unchecked) var nextRevision: Int64
     /// Whether the watcher is in the index.
-    var isSynced = false
+    @exclusivity(unchecked) var isSynced = false
     /// Whether the watcher is in the catch-up queue.
     var isQueued = false
-    var isCanceled = false
+    @exclusivity(unchecked) var isCanceled = false
     /// Whether anything was sent since the last round of progress notifications.
-    var wasServed = false
+    @exclusivity(unchecked) var wasServed = false
     /// The watcher's position in its group of the index.
     var slot = 0
     /// The watcher's position in its stream's `ordered`.
@@ -77,11 +77,11 @@ final class WatchStream {
     /// need not visit the others.
     private var aheadIDs: Set<Int64> = []
     var nextID: Int64 = 0
-    var isPaused = false
+    @exclusivity(unchecked) var isPaused = false
     var isClosed: Bool = false
     var unsyncedCount = 0
     /// The bytes published to the stream, and the hub's turn in which they were counted.
-    private var published = (turn: 0, bytes: 0)
+    @exclusivity(unchecked) private var published = (turn: 0, bytes: 0)
 
     init(id: UInt64) { self.id = id }
 

@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# The Swift compiler of Scripts/swiftpm.sh. It compiles the dependencies below without optimization,
+# which takes a third of the time; SwiftPM cannot set that for a single dependency. None of them works
+# on each request. After changing the list, run `swift package clean`.
+set -eu
+
+unoptimized=(
+    ArgumentParser AsyncAlgorithms Configuration ConfigurationTesting CryptoExtras NIOEmbedded
+    OrderedCollections ServiceLifecycle Subprocess SwiftASN1 SystemPackage X509
+)
+for module in "${unoptimized[@]}"; do
+    if [[ " $* " == *" -module-name $module "* ]]; then set -- "$@" -Onone; fi
+done
+
+# The compiler is 5 % faster with jemalloc, which kvserver needs anyway.
+if [ -e /usr/include/jemalloc/jemalloc.h ]; then export LD_PRELOAD=libjemalloc.so.2; fi
+exec "$MARTLET_TOOLCHAIN/bin/swift-frontend" "$@"
