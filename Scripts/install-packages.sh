@@ -35,4 +35,4 @@ else
     exec >/dev/null
 fi
 apt-get update -q || exit 1
-DEBIAN_FRONTEND=noninteractive apt-get install -y -q "${packages[@]}" || exit 1
+DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${packages[@]}" || exit 1

@@ -4,19 +4,16 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+Scripts/test-tools.sh install linters
+venv=.build/lint-venv
+
+# In an empty repository every file that is not ignored is untracked, so a source archive works too.
+git init --quiet --bare .build/lint.git 2>/dev/null
 files() {
-    git ls-files --cached --others --exclude-standard "$@" | { grep -vxFf Scripts/lint/exempt.txt || true; }
+    git --git-dir .build/lint.git --work-tree . ls-files --others --exclude-standard "$@" |
+        { grep -vxFf Scripts/lint/exempt.txt || true; }
 }
 check() { xargs --no-run-if-empty --delimiter='\n' "$@"; }
-
-packages=(shellcheck=shellcheck)
-if [ -n "$(files '*.js')" ]; then packages+=(/usr/bin/eslint=eslint); fi
-Scripts/install-packages.sh "${packages[@]}"
-venv=.build/lint-venv
-if [ ! -x "$venv/bin/mypy" ] || [ ! -x "$venv/bin/ruff" ]; then
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install -q -c Scripts/python-constraints.txt mypy ruff
-fi
 
 files '*.sh' | check shellcheck
 files '*.py' | check "$venv/bin/ruff" check --quiet --no-cache --select B,E,F,W --line-length 120

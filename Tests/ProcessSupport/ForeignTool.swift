@@ -50,13 +50,8 @@ package struct ToolRequirement: TestTrait, SuiteTrait {
                 return result
             }
             guard result.code != 0 else { continue }
-            let advice: String =
-                Self.installs
-                ? "needs \(tool), which cannot be installed"
-                : "needs \(tool); run Scripts/test-tools.sh install \(tool)"
-            if Self.isCI { throw MissingTool(description: "\(advice)\n\(result.output)") }
-            let lastLine: Substring? = result.output.split(whereSeparator: \.isNewline).last
-            let reason: String = lastLine.map { "\(advice) (\($0))" } ?? advice
+            if Self.isCI { throw MissingTool(description: result.output) }
+            let reason = String(result.output.split(whereSeparator: \.isNewline).last ?? "")
             try await ConditionTrait.disabled(Comment(rawValue: reason)).prepare(for: test)
         }
     }
