@@ -4,7 +4,7 @@ import Testing
 
 @testable import EtcdBackup
 
-/// Checks the writer with the reader. `etcd_round_trip.py` checks it with etcd.
+/// Checks the writer with the reader. `etcd_api/round_trip.py` checks it with etcd.
 @Suite("Writing etcd snapshots")
 struct EtcdExportTests {
     private static let pageBytes: Int = BoltTree.pageBytes

@@ -53,7 +53,7 @@ struct ForeignClientTests {
     @Test("a large watch message is one chunk, line or WebSocket message", .needs(.pythonClients))
     func largeWatchMessage() async throws {
         let cluster = try await ProcessCluster.started(size: 3)
-        try expectOK("large_watch_message.py", cluster, 1)
+        try expectOK("etcd_api/large_watch_message.py", cluster, 1)
     }
 
     @Test("grpcio receives every status code and message", .needs(.pythonClients), arguments: 0..<3)

@@ -10,11 +10,6 @@ struct AgentAddressFamilyTests {
         .needs(.networkNamespace),
         arguments: ["ipv4", "ipv6", "ipv4-loopback", "ipv6-loopback"])
     func listeners(network: String) throws {
-        let programs = ["kvserver", "kvagent"].map { ProcessCluster.program($0).path }
-        let result = try run(
-            "python3",
-            ["-B", PythonScript.path("agent_families.py")] + programs + [network], limitSeconds: 240
-        )
-        #expect(result.code == 0, "\(result.output)\(result.errors)")
+        try PythonScript.check("agent/families.py", [network, PythonScript.programs])
     }
 }

@@ -52,12 +52,7 @@ final class DrillTests {
     }
 
     @Test("each checker fails on a bad history, and the relays delay and cut")
-    func parts() throws {
-        let result = try run(
-            "python3", ["-B", PythonScript.path("drill_parts.py")],
-            environment: ["PYTHONPATH": Repository.url("Scripts").path])
-        #expect(result.code == 0, "\(result.errors)")
-    }
+    func parts() throws { try PythonScript.check("drills/parts.py") }
 
     @Test("every drill passes with short faults")
     func all() throws {
@@ -77,7 +72,7 @@ final class DrillTests {
     @Test("a server that breaks every guarantee fails every check, with exit code 1")
     func broken() throws {
         let wrapper: URL = directory.appendingPathComponent("kvserver")
-        let script: String = PythonScript.path("faulty_server.py")
+        let script: String = PythonScript.path("drills/faulty_server.py")
         try "#!/bin/sh\nexec python3 '\(script)' '\(server.path)' \"$@\"\n"
             .write(to: wrapper, atomically: true, encoding: .utf8)
         try #require(chmod(wrapper.path, 0o755) == 0)

@@ -104,7 +104,7 @@ struct ReleasedDataTests {
         arguments: ["00d0c9c"])
     func restored(version: String) async throws {
         for source in ["single.snap", "single.tar.xz"] {
-            let cluster = try await ProcessCluster.started(size: 1)
+            let cluster = try ProcessCluster(size: 1)
             var path = Self.folder.appendingPathComponent("\(version)/\(source)").path
             if source.hasSuffix(".tar.xz") {
                 try unpack("\(version)/\(source)", to: cluster.directory)
@@ -118,6 +118,7 @@ struct ReleasedDataTests {
                     "n0=http://127.0.0.1:\(cluster.peerPorts[0])",
                 ])
             try #require(result.code == 0, "\(result.errors)")
+            try await cluster.startAllAndWait()
             let text = try Data(
                 contentsOf: Self.folder.appendingPathComponent("\(version)/single.before.json"))
             let before = try Etcdserverpb_RangeResponse(jsonUTF8Data: text)
@@ -135,7 +136,7 @@ struct ReleasedDataTests {
 }
 
 /// From `71f2882` on, the data also has users, history, validation rules, last wills and a rollout.
-/// `Python/released.py` compares all of it with the record.
+/// `Python/cluster/released.py` compares all of it with the record.
 extension ReleasedDataTests {
     private static let recordedVersions = ["71f2882", "15df691", "1967df7"]
     /// The recorded change history must not age out.
@@ -144,10 +145,7 @@ extension ReleasedDataTests {
     private func path(_ file: String) -> String { Self.folder.appendingPathComponent(file).path }
 
     private func expectMatch(_ arguments: [String]) throws {
-        // One comparison starts a process for every subcommand.
-        let result = try run(
-            "python3", [PythonScript.path("released.py")] + arguments, limitSeconds: 300)
-        #expect(result.code == 0, "\(result.errors)")
+        try PythonScript.check("cluster/released.py", arguments)
     }
 
     @Test(

@@ -252,8 +252,9 @@ struct OverloadTests {
         let routes: [String] = zip(ports, cluster.peerPorts).map { "\($0)=\($1)" }
         let proxy: BackgroundCommand = try BackgroundCommand(
             URL(fileURLWithPath: "/usr/bin/env"),
-            ["python3", "-B", PythonScript.path("silent_proxy.py")] + routes, in: cluster.directory,
-            environment: ["PYTHONPATH": Repository.url("Scripts").path])
+            ["python3", "-B", PythonScript.path("cluster/silent_proxy.py")] + routes,
+            in: cluster.directory,
+            environment: PythonScript.environment)
         defer { proxy.send(SIGKILL) }
         try await eventually("the proxy: \(proxy.errors)") { proxy.output.contains("listening") }
         let urls: [String] = ports.map { "http://127.0.0.1:\($0)" }

@@ -5,10 +5,7 @@ import Testing
 @Suite("Connection safety", .needs(.openssl, .python3), .serialized)
 struct ConnectionSafetyTests {
     private func check(_ scenario: String) throws {
-        let programs = ProcessCluster.program("kvagent").deletingLastPathComponent().path
-        let script = PythonScript.path("connection_safety.py")
-        let result = try run("python3", ["-B", script, scenario, programs], limitSeconds: 240)
-        #expect(result.code == 0, "\(result.errors)\(result.output)")
+        try PythonScript.check("tls/connection_safety.py", [scenario, PythonScript.programs])
     }
 
     @Test(

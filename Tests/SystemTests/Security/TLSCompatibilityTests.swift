@@ -10,11 +10,7 @@ import Testing
 struct TLSCompatibilityTests {
     private func runTable(_ arguments: String...) throws {
         let programs = ["kvserver", "kvctl"].map { ProcessCluster.program($0).path }
-        let result = try run(
-            "python3",
-            ["-B", PythonScript.path("tls_table.py")] + programs + arguments,
-            limitSeconds: 300)
-        #expect(result.code == 0, "\(result.output)\(result.errors)")
+        try PythonScript.check("tls/table.py", programs + arguments)
     }
 
     @Test(

@@ -68,7 +68,7 @@ struct WebUIKeyPageTests {
         .needs(.browser, .pythonClients))
     func keyPage() async throws {
         let cluster: ProcessCluster = try await webCluster(size: 1)
-        try expectOK([], cluster, script: "key_page.py")
+        try expectOK([], cluster, script: "webui/key_page.py")
     }
 }
 
@@ -88,6 +88,6 @@ private func expectOK(
     let result = try run(
         PythonScript.interpreter,
         [PythonScript.path(script), "\(cluster.clientPorts[0])"] + behaviours,
-        limitSeconds: 600)
+        environment: PythonScript.environment, limitSeconds: 600)
     #expect(result.output == "ok\n", "\(result.errors)")
 }

@@ -3,7 +3,7 @@ import ProcessSupport
 import TestSupport
 import Testing
 
-/// `etcd_round_trip.py` restores exports with etcd itself.
+/// `etcd_api/round_trip.py` restores exports with etcd itself.
 @Suite("Exports in etcd's format", .serialized)
 struct SnapshotExportTests {
     @Test("every source gives the same file, and what etcd cannot hold is named", .needs(.curl))

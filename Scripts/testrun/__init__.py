@@ -1,0 +1,1 @@
+"""The runner behind Scripts/test.sh: it builds once, and spreads the tests over processes."""
