@@ -19,7 +19,8 @@ files '*.sh' | check shellcheck
 files '*.py' | check "$venv/bin/ruff" check --quiet --no-cache --select B,E,F,W --line-length 120
 files '*.py' ':!Tests' | check "$venv/bin/mypy" --strict --follow-imports silent --cache-dir .build/mypy
 # Only Debian's own node finds Debian's modules without NODE_PATH.
-files '*.js' | NODE_PATH=/usr/share/nodejs check /usr/bin/eslint --no-eslintrc --config Scripts/lint/eslint.json
+files '*.js' |
+    NODE_PATH=/usr/share/nodejs check /usr/bin/eslint --format unix --no-eslintrc --config Scripts/lint/eslint.json
 files '*.swift' ':!*/Generated/*' | check swift format lint --strict --parallel --configuration .swift-format
 python3 Scripts/lint/check-imports.py
 python3 Scripts/plant-bugs.py --check
