@@ -240,8 +240,8 @@ let package = Package(
             ], exclude: ["thresholds.txt"]),
 
         library("Tests/TestSupport", ["DurableLog"]),
-        library("Tests/CSerialTests"),
-        library("Tests/ProcessSupport", ["CSerialTests", "TestSupport"]),
+        library("Tests/CTestProcess"),
+        library("Tests/ProcessSupport", ["CTestProcess", "TestSupport"]),
 
         tests(
             "Tests/Agent/AgentCoreTests",

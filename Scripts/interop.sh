@@ -8,6 +8,9 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# The settings of `cluster.sh env` would point the clients at the user's own cluster.
+unset "${!ETCD@}" "${!CONSUL_@}" MARTLET_ENDPOINTS MARTLET_CACERT
+
 Scripts/install-packages.sh curl=curl openssl=openssl
 
 Scripts/test-tools.sh install kubernetes consul consulClients lockPrograms haproxy nginx

@@ -47,8 +47,8 @@ def main() -> int:
     shutil.rmtree(processes.LOGS, ignore_errors=True)
     processes.LOGS.mkdir(parents=True)
     report = Report()
-    # Each test installs what it needs, and reports a failure to do so. A whole run installs ahead.
-    os.environ["MARTLET_TEST_TOOLS"] = "install"
+    # A whole run installs its tools during the build. Otherwise each test installs what it needs.
+    os.environ["MARTLET_TEST_TOOLS"] = "check" if is_whole else "install"
     pool = ThreadPoolExecutor(1)
     installs = [pool.submit(processes.run, "tools", ["Scripts/test-tools.sh", "install"])] if is_whole else []
     if not build(only_target(options.filter), report):
@@ -57,7 +57,9 @@ def main() -> int:
         if os.environ.get("CI"):
             report.failed.append("tools")
             return report.summarize()
-        report.say(f"some tools are missing, so their tests are skipped (log: {processes.log_of('tools')})")
+        for line in processes.log_of("tools").read_text(errors="replace").splitlines():
+            if " is missing: " in line:
+                report.say(line)
 
     tests = [
         test for test in suites.list_tests()

@@ -42,8 +42,8 @@ def run_check(check: Check, report: Report) -> None:
     os.nice(19)
     with suppress(OSError):
         os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-    if check.tool and not os.environ.get("CI"):
-        found = subprocess.run(["Scripts/test-tools.sh", "install", check.tool], capture_output=True, text=True)
+    if check.tool:
+        found = subprocess.run(["Scripts/test-tools.sh", "check", check.tool], capture_output=True, text=True)
         if found.returncode != 0:
             report.skipped[check.name] = found.stdout.strip().rpartition("\n")[2]
             return

@@ -116,23 +116,24 @@ struct InstallerTests {
         try await cluster.waitUntilServing()
     }
 
-    /// The check binds the default ports.
     @Test(
         "kvserver check finds mistakes in addresses",
-        .alone,
         arguments: [
             (
-                "--listen-client-urls=http://0.0.0.0:1 --advertise-client-urls=http://[::1]:1", 0,
-                "IPv4 only"
+                "--listen-client-urls=http://0.0.0.0:PORT --advertise-client-urls=http://[::1]:PORT"
+                    + " --listen-peer-urls=http://localhost:PEER",
+                0, "IPv4 only"
             ),
-            ("--listen-client-urls=http://0.0.0.0:1,http://127.0.0.1:1", 1, "overlaps"),
+            ("--listen-client-urls=http://0.0.0.0:PORT,http://127.0.0.1:PORT", 1, "overlaps"),
             ("--initial-cluster=default=http://127.0.0.2:2380", 1, "use the same URLs in both"),
         ])
     func check(flags: String, code: Int, text: String) throws {
         let cluster = try ProcessCluster(size: 1)
+        let arguments: [String] = flags.replacing("PORT", with: "\(cluster.clientPorts[0])")
+            .replacing("PEER", with: "\(cluster.peerPorts[0])").components(separatedBy: " ")
         let result = try run(
             ProcessCluster.program("kvserver").path,
-            ["check", "--data-dir", cluster.dataDirectory(0)] + flags.components(separatedBy: " "))
+            ["check", "--data-dir", cluster.dataDirectory(0)] + arguments)
         #expect(result.code == code && result.output.contains(text), "\(result)")
     }
 
