@@ -19,7 +19,7 @@ export MARTLET_COMMIT MARTLET_TOOLCHAIN MARTLET_SCRIPT_BUILD=1 MARTLET_PRECOMPIL
 # Precompiled headers last for one build, so an upgrade of the system cannot outdate them.
 mkdir -p "$MARTLET_PRECOMPILED"
 exec 9<"$MARTLET_PRECOMPILED"
-flock 9
+flock --nonblock 9 || { echo "waiting for another build in this checkout"; flock 9; }
 rm -f "$MARTLET_PRECOMPILED"/*
 
 # The rest only saves time, and each part is left out if the toolchain lacks its program.
@@ -33,4 +33,4 @@ if has swift-frontend; then
     flags+=(-Xswiftc -resource-dir -Xswiftc "$MARTLET_TOOLCHAIN/lib/swift")
 fi
 
-swift "$1" "${flags[@]}" "${@:3}" 9<&-
+exec swift "$1" "${flags[@]}" "${@:3}"

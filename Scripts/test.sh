@@ -8,12 +8,15 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+usage() { sed -n '2,7s/^# //p' Scripts/test.sh; }
 case "${1-}" in
 --interop) exec Scripts/interop.sh ;;
 "" | --filter* | --skip*) ;;
-*) sed -n '2,7s/^# //p' Scripts/test.sh >&2; exit 64 ;;
+-h | --help) usage; exit ;;
+*) usage >&2; exit 64 ;;
 esac
 
 command -v swift >/dev/null || { echo "swift is not on PATH; install the Swift 6.3 toolchain" >&2; exit 2; }
 Scripts/install-packages.sh python3=python3
+python3 -c 'import sys; sys.exit(sys.version_info < (3, 11) and "the tests need Python 3.11 or later")'
 PYTHONPATH=Scripts exec python3 -B -m testrun "$@"

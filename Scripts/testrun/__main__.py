@@ -1,12 +1,14 @@
 """Installs the tools, builds, and runs the tests and checks. Scripts/test.sh has the usage."""
 
 import argparse
+import fcntl
 import os
 import re
 import shutil
 import signal
 import sys
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -16,8 +18,30 @@ from .report import Report
 PROGRESS_SECONDS: int = 30
 
 
+def pattern(text: str) -> re.Pattern[str]:
+    if not text:
+        raise argparse.ArgumentTypeError("the regular expression is empty")
+    try:
+        return re.compile(text)
+    except re.error as error:
+        raise argparse.ArgumentTypeError(f"invalid regular expression: {error}") from None
+
+
+def select(tests: list[str], filters: list[re.Pattern[str]], skips: list[re.Pattern[str]]) -> list[str]:
+    selected = [
+        test for test in tests
+        if (not filters or any(one.search(test) for one in filters)) and not any(one.search(test) for one in skips)
+    ]
+    if not selected or not all(any(map(one.search, selected)) for one in filters):
+        sys.exit("a filter matches no test; names have the form TARGET.SUITE/FUNCTION()")
+    for test, count in Counter(selected).items():
+        if count > 1:
+            sys.exit(f"{count} tests are named {test}, so their results cannot be told apart; rename one")
+    return selected
+
+
 def only_target(filters: list[re.Pattern[str]]) -> str | None:
-    """The test target that contains everything that the filters select, if they name one."""
+    """The test target whose name starts the only filter. Other targets are neither built nor run."""
     if len(filters) != 1 or "|" in filters[0].pattern:
         return None
     name = re.split(r"\W", filters[0].pattern.removeprefix("^"))[0]
@@ -32,18 +56,26 @@ def build(target: str | None, report: Report) -> bool:
         {"MARTLET_TEST_TARGET": target} if target else {},
     )
     while wait([result], PROGRESS_SECONDS).not_done:
-        report.say(processes.log_of("build").read_text(errors="replace").strip().rpartition("\n")[2][:100])
+        last_line = processes.log_of("build").read_text(errors="replace").strip().rpartition("\n")[2]
+        report.say(last_line[:100] or "planning the build")
     report.ended("build", result.result(), time.monotonic() - began)
     return result.result()
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="Scripts/test.sh")
-    parser.add_argument("--filter", action="append", default=[], type=re.compile)
-    parser.add_argument("--skip", action="append", default=[], type=re.compile)
+    parser.add_argument("--filter", action="append", default=[], type=pattern)
+    parser.add_argument("--skip", action="append", default=[], type=pattern)
     options = parser.parse_args()
     is_whole = not options.filter and not options.skip
 
+    # Another run would replace the logs and the test bundle. The lock lasts until this process exits.
+    processes.LOGS.parent.mkdir(exist_ok=True)
+    try:
+        fcntl.flock(os.open(f"{processes.LOGS}.lock", os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        sys.exit("Scripts/test.sh is already running in this checkout; wait for it, or use another")
+    os.environ.pop("MARTLET_TEST_TARGET", None)
     shutil.rmtree(processes.LOGS, ignore_errors=True)
     processes.LOGS.mkdir(parents=True)
     report = Report()
@@ -61,13 +93,9 @@ def main() -> int:
             if " is missing: " in line:
                 report.say(line)
 
-    tests = [
-        test for test in suites.list_tests()
-        if (not options.filter or any(pattern.search(test) for pattern in options.filter))
-        and not any(pattern.search(test) for pattern in options.skip)
-    ]
-    if not tests:
-        sys.exit("no test matches; names have the form TARGET.SUITE/FUNCTION(), such as RaftCoreTests.ScriptTests")
+    tests = select(suites.list_tests(), options.filter, options.skip)
+    if not is_whole:
+        report.say("only a whole run includes: " + ", ".join(check.name for check in checks.CHECKS))
     report.total = len(tests)
     background = checks.start_all(report) if is_whole else []
     suites.run_all(tests, report)

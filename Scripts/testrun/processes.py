@@ -4,11 +4,13 @@ import os
 import signal
 import subprocess
 import threading
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 LOGS: Path = Path(".build/test-logs")
+GRACE_SECONDS: int = 1
 
 _running: set[int] = set()
 _lock: threading.Lock = threading.Lock()
@@ -45,10 +47,19 @@ def descendants(pid: int) -> list[int]:
     return [found for child in children for found in (child, *descendants(child))]
 
 
+def send(number: int, targets: list[int]) -> None:
+    for pid in targets:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
 def stop_all() -> None:
     """Ends every command, with the servers that it started in other process groups."""
     with _lock:
         _stopped.set()
-        for pid in [found for leader in _running for found in (-leader, *descendants(leader))]:
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM)
+        targets = [found for leader in _running for found in (-leader, *descendants(leader))]
+    if targets:
+        send(signal.SIGTERM, targets)
+        time.sleep(GRACE_SECONDS)
+        # Programs inherit the signal mask of the test that starts them, which can block TERM.
+        send(signal.SIGKILL, targets)
