@@ -363,8 +363,7 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
     guard Context.environment["MARTLET_SCRIPT_BUILD"] != nil else { return [] }
     // Optimization triples the time to compile, and the speed of these modules does not matter.
     let unoptimized: Set<String> = [
-        "Certificates", "ClientCommand", "KVConfiguration", "KVRollouts", "ProcessSupport",
-        "kvagent", "kvctl",
+        "ClientCommand", "KVConfiguration", "KVRollouts", "ProcessSupport", "kvagent", "kvctl",
     ]
     if unoptimized.contains(module) || module.hasSuffix("Tests") {
         return [.unsafeFlags(["-enable-testing", "-Onone"])]

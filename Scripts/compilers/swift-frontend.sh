@@ -6,7 +6,7 @@ set -eu
 
 unoptimized=(
     ArgumentParser AsyncAlgorithms Configuration ConfigurationTesting CryptoExtras NIOEmbedded
-    OrderedCollections ServiceLifecycle Subprocess SwiftASN1 SystemPackage X509
+    OrderedCollections ServiceLifecycle Subprocess SystemPackage X509
 )
 for module in "${unoptimized[@]}"; do
     if [[ " $* " == *" -module-name $module "* ]]; then set -- "$@" -Onone; fi
