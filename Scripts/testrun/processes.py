@@ -62,4 +62,5 @@ def stop_all() -> None:
         send(signal.SIGTERM, targets)
         time.sleep(GRACE_SECONDS)
         # Programs inherit the signal mask of the test that starts them, which can block TERM.
-        send(signal.SIGKILL, targets)
+        # They may have started further programs since.
+        send(signal.SIGKILL, targets + [found for pid in targets for found in descendants(pid)])
