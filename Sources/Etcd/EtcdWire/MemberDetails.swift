@@ -37,6 +37,10 @@ public struct MemberDetails: Equatable, Sendable {
     public var clients: [ClientUsage] = []
     /// Whether a log write has been outstanding for an election timeout.
     public var isDiskStalled: Bool = false
+    /// Whether the member is behind its cluster, and therefore sends its clients elsewhere.
+    public var isBehind: Bool = false
+    /// Whether the data directory was deleted or replaced while the member was running.
+    public var isDataDirectoryMissing: Bool = false
     /// The 90th percentile latency of recent log syncs; nil if the member wrote nothing in the last
     /// 30 seconds.
     public var syncMicroseconds: UInt64?
@@ -84,6 +88,8 @@ public struct MemberDetails: Equatable, Sendable {
         static let commit: UInt32 = 1_013
         static let clusterVersion: UInt32 = 1_014
         static let clusterVersionLimit: UInt32 = 1_015
+        static let behind: UInt32 = 1_016
+        static let dataDirectoryMissing: UInt32 = 1_017
         static let emptyPasswordUsers: UInt32 = 1_020
         static let memoryLimit: UInt32 = 1_021
         static let memoryBudget: UInt32 = 1_022
@@ -120,6 +126,8 @@ public struct MemberDetails: Equatable, Sendable {
         WireWriter.appendString(Field.commit, commit ?? "", to: &message)
         add(Field.clusterVersion, clusterVersion)
         add(Field.clusterVersionLimit, clusterVersionLimit)
+        WireWriter.appendBool(Field.behind, isBehind, to: &message)
+        WireWriter.appendBool(Field.dataDirectoryMissing, isDataDirectoryMissing, to: &message)
         if let emptyPasswordUsers {
             let list = WireWriter.beginMessage(Field.emptyPasswordUsers, to: &message)
             for name in emptyPasswordUsers { WireWriter.appendString(1, name, to: &message) }
@@ -164,6 +172,8 @@ public struct MemberDetails: Equatable, Sendable {
             case Field.clientMemory: clientMemoryBytes = try reader.readUInt64(tag)
             case Field.clients: clients.append(try ClientUsage(decoding: try reader.readBytes(tag)))
             case Field.diskStalled: isDiskStalled = try reader.readBool(tag)
+            case Field.behind: isBehind = try reader.readBool(tag)
+            case Field.dataDirectoryMissing: isDataDirectoryMissing = try reader.readBool(tag)
             case Field.sync: syncMicroseconds = try reader.readUInt64(tag)
             case Field.openFiles: openFiles = try reader.readUInt64(tag)
             case Field.openFileLimit: openFileLimit = try reader.readUInt64(tag)

@@ -602,6 +602,8 @@ extension MessageShape {
             FieldShape(1013, "martletCommit", .string),
             FieldShape(1014, "clusterVersion", .uint64),
             FieldShape(1015, "clusterVersionLimit", .uint64),
+            FieldShape(1016, "behind", .bool),
+            FieldShape(1017, "dataDirectoryMissing", .bool),
             FieldShape(1021, "memoryLimitBytes", .uint64),
             FieldShape(1022, "memoryBudgetBytes", .uint64),
             FieldShape(1023, "clientMemoryLimitBytes", .uint64),
