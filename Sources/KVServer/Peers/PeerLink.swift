@@ -39,22 +39,22 @@ final class PeerLink {
     ]
 
     let peer: MemberID
-    /// The peer's URLs. After a failed connection attempt the next one is tried.
-    let endpoints: [Endpoint]
-    private var endpointIndex = 0
-    /// The URL that worked last. Only a refused connection there shows that the process is gone.
-    private var lastWorkingIndex = 0
-    /// The URL from the peer's latest hello, if it is not among `endpoints`. It is tried after
-    /// them.
-    private var announced: Endpoint?
-    var endpoint: Endpoint {
-        endpointIndex < endpoints.count ? endpoints[endpointIndex] : announced ?? endpoints[0]
+    /// The peer's URLs. Changing them leaves the connection open, because the peer moves only when
+    /// it restarts.
+    var endpoints: [Endpoint]
+    /// The URL of the current connection or attempt.
+    private(set) var endpoint: Endpoint {
+        didSet { logger[metadataKey: "endpoint"] = "\(endpoint)" }
     }
+    /// The URL that worked last. Only a refused connection there shows that the process is gone.
+    private var lastWorking: Endpoint?
+    /// The URL from the peer's latest hello.
+    private var announced: Endpoint?
     private let dialer: PeerDialer
     private var loop: SocketLoop { dialer.loop }
     /// Builds the hello for each new connection, because its content changes over time.
     private let hello: () -> PeerHello
-    private let logger: Logger
+    private var logger: Logger
     private let report: (Report) -> Void
 
     @exclusivity(unchecked) private var channel: SocketChannel?
@@ -83,12 +83,13 @@ final class PeerLink {
     ) {
         self.peer = peer
         self.endpoints = endpoints
+        endpoint = endpoints[0]
         self.dialer = dialer
         self.hello = hello
         self.report = report
         var logger = logger
         logger[metadataKey: "peer"] = "\(String(peer, radix: 16))"
-        logger[metadataKey: "endpoint"] = "\(endpoints.map(\.description).joined(separator: ","))"
+        logger[metadataKey: "endpoint"] = "\(endpoints[0])"
         self.logger = logger
     }
 
@@ -138,14 +139,15 @@ final class PeerLink {
     /// 1. The peer's URL is updated, and this member has not applied the update yet.
     /// 2. The peer restarts at its new URL, and becomes the leader.
     /// 3. This member's responses go to the old URL, so it never learns that the update committed.
-    func recordAnnouncedURL(_ url: Endpoint) {
-        // Never fall back from TLS to plaintext.
-        guard !endpoints.contains(url), url.isSecure || !endpoints[0].isSecure else { return }
-        announced = url
-    }
+    func recordAnnouncedURL(_ url: Endpoint) { announced = url }
 
     private func tryNextEndpoint() {
-        endpointIndex = (endpointIndex + 1) % (endpoints.count + (announced == nil ? 0 : 1))
+        var urls: [Endpoint] = []
+        for case let url? in endpoints.map(Optional.some) + [announced, lastWorking] {
+            // Never fall back from TLS to plaintext.
+            if !urls.contains(url), url.isSecure || !endpoints[0].isSecure { urls.append(url) }
+        }
+        endpoint = urls.drop { $0 != endpoint }.dropFirst().first ?? urls[0]
         retry()
     }
 
@@ -218,7 +220,7 @@ final class PeerLink {
         switch PeerWelcome(frame) {
         case .welcome(_, _, let profile, let record):
             isEstablished = true
-            lastWorkingIndex = endpointIndex
+            lastWorking = endpoint
             isKnownToBeGone = false
             attempts = 0
             unsent.clear()
@@ -244,8 +246,8 @@ final class PeerLink {
 
     private func connectFailed(_ error: any Error) {
         meter.failures += 1
-        if !isKnownToBeGone, endpointIndex == lastWorkingIndex, let error = error as? ConnectError,
-            error.isRefusal
+        if !isKnownToBeGone, endpoint == lastWorking ?? endpoints[0],
+            let error = error as? ConnectError, error.isRefusal
         {
             isKnownToBeGone = true
             logger.info("the peer is not running: its port refuses connections")
@@ -263,6 +265,7 @@ final class PeerLink {
             isEstablished = false
             report(.disconnected)
             attempts = 0
+            if !endpoints.contains(endpoint) { endpoint = endpoints[0] }
             connect()  // Without delay: a refused connection shows that the process died.
         } else {
             tryNextEndpoint()

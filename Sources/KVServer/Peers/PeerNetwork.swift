@@ -187,13 +187,9 @@ final class PeerNetwork {
     private func updateLinks() {
         guard isolationReason == nil else { return }
         let members = members + unknownPeers
-        let moved = links.filter { link in
-            members.contains {
-                $0.id == link.peer && $0.endpoint != nil && $0.endpoints != link.endpoints
-            }
+        for member in members where member.endpoint != nil {
+            link(to: member.id)?.endpoints = member.endpoints
         }
-        links.removeAll { link in moved.contains { $0 === link } }
-        for link in moved { link.close() }
         for member in members where member.id != identity.memberID && link(to: member.id) == nil {
             guard let endpoint = member.endpoint else {
                 logger.error(
