@@ -3,6 +3,7 @@ import DurableLog
 import Glibc
 import Logging
 import Replica
+import ServiceProcess
 
 /// Makes a restored member yield to another member's restore. The process re-executes itself, moves
 /// its files aside, and joins like an empty member. After a crash at any point, it resumes the same
@@ -46,6 +47,7 @@ enum RestoreYield {
     ///
     /// - Returns: The error. The function returns only on failure.
     static func restartProcess() -> StartupError {
+        StandardError.flush()
         // The real path keeps the program's name in `ps`, but an upgrade may have unlinked that
         // file.
         if let path = realpath("/proc/self/exe", nil) { execv(path, CommandLine.unsafeArgv) }

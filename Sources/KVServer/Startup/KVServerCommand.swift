@@ -16,8 +16,7 @@ enum KVServerCommand {
         do throws(StartupError) {
             try run(arguments, environment: EnvironmentSettings.ofProcess())
         } catch {
-            let line = Array("Error: kvserver: \(LogText.escaped("\(error)"))\n".utf8)
-            _ = write(STDERR_FILENO, line, line.count)
+            StandardError.write("Error: kvserver: \(LogText.escaped("\(error)"))")
             exit(
                 arguments.first == "check" ? ExitStatus.failed.rawValue : error.exitStatus.rawValue)
         }

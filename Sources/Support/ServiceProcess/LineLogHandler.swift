@@ -1,4 +1,3 @@
-import Glibc
 import JSONCoding
 import Logging
 
@@ -56,6 +55,16 @@ package struct LineLogHandler: LogHandler {
     private static func write(
         _ message: String, _ level: Logger.Level, _ fields: [(String, JSON)], as format: LogFormat
     ) {
+        StandardError.write(text(message, level, fields, as: format)) { count in
+            text(
+                "dropped log lines, because standard error was not read", .warning,
+                [("count", .string("\(count)"))], as: format)
+        }
+    }
+
+    private static func text(
+        _ message: String, _ level: Logger.Level, _ fields: [(String, JSON)], as format: LogFormat
+    ) -> String {
         let time = WallClock.text
         var line: String
         switch format {
@@ -70,22 +79,7 @@ package struct LineLogHandler: LogHandler {
             ]
             line = JSON.object(head + fields).text
         }
-        writeToStandardError(Array((LogText.escaped(line) + "\n").utf8))
-    }
-
-    /// Drops a line that cannot be written, because there is nowhere to report the error.
-    private static func writeToStandardError(_ line: [UInt8]) {
-        var rest = line[...]
-        while !rest.isEmpty {
-            let written = rest.withUnsafeBytes {
-                Glibc.write(STDERR_FILENO, $0.baseAddress, $0.count)
-            }
-            if written > 0 {
-                rest = rest.dropFirst(written)
-            } else if written == 0 || errno != EINTR {
-                return
-            }
-        }
+        return LogText.escaped(line)
     }
 
     /// Formats a field value, quoting a string only if it would be ambiguous without quotes.
