@@ -33,6 +33,8 @@ struct SnapshotManager {
     /// The snapshots being sent to peers. Their files are kept until the transfer succeeds or
     /// fails.
     private var streaming: [(peer: MemberID, index: LogIndex)] = []
+    /// The snapshot that each peer is catching up from. The log after it is kept for that peer.
+    private var catchingUp: [MemberID: LogIndex] = [:]
     /// The peers whose snapshot transfer failed or was postponed, and when to retry.
     private var delayedRetries: [(peer: MemberID, term: Term, until: Microseconds)] = []
     /// The peers that need a snapshot at or after an index for a resync, although their logs are
@@ -183,12 +185,33 @@ struct SnapshotManager {
             through -= 1
         }
         if through >= node.core.firstIndex { Bound.retainedEntries.reached() }
+        through = compactionLimit(upTo: through, node)
         guard through >= node.core.firstIndex, let position = node.core.position(at: through) else {
             return
         }
         node.core.compactLog(through: through)
         node.log.compact(to: base(at: position))
         forgetMemberships(before: through)
+    }
+
+    /// Returns how far the log can be compacted, so that no peer needs a second snapshot.
+    ///
+    /// A peer is given up once it lacks twice as much log as triggers a snapshot. The writes then
+    /// outrun its link or its disk, and its log would fill this member's disk.
+    private mutating func compactionLimit(upTo index: LogIndex, _ node: borrowing NodeState)
+        -> LogIndex
+    {
+        var kept: [MemberID: LogIndex] = [:]
+        for (peer, match) in node.core.peerMatches where !node.log.isDiskFull {
+            guard let held = catchingUp[peer].map({ max($0, match) }),
+                held < node.core.snapshot.position.index, held + 1 >= node.core.firstIndex
+            else { continue }
+            var bytes: Int = 0
+            for entry in held..<max(held, index) { bytes += node.core.byteCount(at: entry + 1) }
+            if bytes / 2 <= max(node.settings.snapshotLogBytes, byteCount) { kept[peer] = held }
+        }
+        catchingUp = kept
+        return min(index, kept.values.min() ?? index)
     }
 
     // MARK: - Sending
@@ -208,6 +231,7 @@ struct SnapshotManager {
         let index = node.core.snapshot.position.index
         delayedRetries.removeAll { $0.peer == peer }
         streaming.append((peer, index))
+        catchingUp[peer] = index
         node.effects.append(
             .sendSnapshot(to: peer, file: SnapshotName.file(index), term: node.core.term))
     }
@@ -218,6 +242,7 @@ struct SnapshotManager {
         }
         let count = succeeded ? 0 : failures[peer, default: 0] + 1
         failures[peer] = count
+        if !succeeded { catchingUp[peer] = nil }
         guard count > 1 else {
             return node.core.step(.snapshotSent(to: peer, succeeded: succeeded), now: node.now)
         }
