@@ -111,6 +111,29 @@ struct CorruptionAlarmTests {
         #expect(served.allSatisfy(cluster.succeeded))
     }
 
+    @Test("during an alarm for all members, a leader with a full disk hands over")
+    func fullDisk() throws {
+        var settings = TestCluster.fastSettings
+        settings.snapshotEntries = .max
+        let cluster = try TestCluster(size: 3, seed: 31, settings: settings) {
+            $0.placement.leaderPriority = $0.identity.memberID == 1 ? 100 : 50
+        }
+        cluster.run(microseconds: 10_000_000)
+        cluster.crash(2)
+        corrupt(1, cluster)
+        write(to: cluster, on: 0)
+        try #require(cluster.leaderPosition == 0)
+        try #require(cluster.nodes[0].status?.alarms == [Alarm(member: 0, kind: .corrupt)])
+        cluster.nodes[0].disk.capacity = cluster.nodes[0].disk.usedBytes
+        let filler = AlarmRequest(action: .deactivate, member: 1, kind: .noSpace).encode()
+        for _ in 0..<5_000 where cluster.nodes[0].diskFullReports.isEmpty {
+            _ = cluster.call(.alarm, filler, on: 0)
+            cluster.run(microseconds: 5_000)
+        }
+        cluster.run(microseconds: 1_000_000)
+        #expect(cluster.leaderPosition == 1)
+    }
+
     @Test("a restart repairs corruption that was only in memory")
     func restart() throws {
         var settings = TestCluster.fastSettings

@@ -54,11 +54,14 @@ struct DiskSpaceMonitor {
     /// If there is none, returns false and starts over.
     private mutating func offerLeadershipToNext(_ node: inout NodeState) -> Bool {
         guard node.core.isLeader else { return false }
+        // During an alarm for all members, none is fit to lead. But the comparison that clears the
+        // alarm needs a leader with disk space.
+        let acceptsUnfit: Bool = node.store.hasCorruptionAlarm(0)
         let next = node.core.peerStates
             .filter {
                 node.core.configuration.isVoter($0.member) && !offered.contains($0.member)
                     && $0.lastContact + node.settings.raft.electionTimeoutMicroseconds >= node.now
-                    && node.placements.canLead($0.member, now: node.now) != false
+                    && (acceptsUnfit || node.placements.canLead($0.member, now: node.now) != false)
             }
             .max {
                 (node.placements.priority(of: $0.member), $0.match)
